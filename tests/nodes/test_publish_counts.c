@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -128,10 +129,131 @@ static void test_a_subscription_counts_while_earlier_commands_run(void **state)
     four_stop(f);
 }
 
+/* --- Scripts */
+
+/* Checks what a script at each node gets for a channel whose name it builds. */
+static void check_script(struct four *f, const char *call, const char *name, const char *reply)
+{
+    char command[200];
+    snprintf(command, sizeof command, "EVAL \"local c = 'user:' .. ARGV[1] return %s\" 0 %s", call, name);
+    for (int n = 0; n < FOUR; n++) {
+        if (four_node(f, n) != NULL) {
+            assert_string_equal(four_ask(f, n, 0, command), reply);
+        }
+    }
+}
+
+#define PUBLISH "redis.call('INCR', 'sent') and redis.call('PUBLISH', c, 'm')"
+#define NUMSUB "redis.call('PUBSUB', 'NUMSUB', c)[2]"
+
+/* Sends a command such as SUBSCRIBE for the channels user:0 to user:count-1 on connection 1 of node n. */
+static void for_channels(struct four *f, int n, const char *command, int count)
+{
+    for (int first = 0; first < count; first += 250) {
+        struct buf line = {0};
+        buf_append_str(&line, command);
+        for (int i = first; i < first + 250 && i < count; i++) {
+            buf_printf(&line, " user:%d", i);
+        }
+        buf_put_u8(&line, 0);
+        four_take(f, n, 1);
+        assert_non_null(strstr(four_ask(f, n, 1, (const char *)line.ptr), "subscribe"));
+        buf_fini(&line);
+    }
+    four_run(f, 10);
+}
+
+static void check_scripts(struct four *f)
+{
+    four_run(f, 10000);
+    check_script(f, PUBLISH, "7", ":0\r\n");
+    for_channels(f, 1, "SUBSCRIBE", 100);
+    for_channels(f, 2, "SUBSCRIBE", 10);
+    for_channels(f, 3, "SSUBSCRIBE", 200);
+    assert_non_null(strstr(four_ask(f, 0, 1, "PSUBSCRIBE user:7* *:70"), "subscribe"));
+    four_run(f, 10);
+    check_script(f, PUBLISH, "7", ":3\r\n");
+    check_script(f, PUBLISH, "70", ":3\r\n");
+    check_script(f, PUBLISH, "700", ":1\r\n");
+    check_script(f, PUBLISH, "100", ":0\r\n");
+    check_script(f, "redis.call('PUB' .. 'LISH', c, 'm')", "100", ":0\r\n");
+    check_script(f, "redis.call('SPUBLISH', c, 'm')", "170", ":1\r\n");
+    check_script(f, "redis.call('SPUBLISH', c, 'm')", "700", ":0\r\n");
+    check_script(f, NUMSUB, "7", ":2\r\n");
+    check_script(f, NUMSUB, "700", ":0\r\n");
+    check_script(f, "redis.call('INCR', 'asked') and " NUMSUB, "7", ":2\r\n");
+    for_channels(f, 2, "UNSUBSCRIBE", 10);
+    check_script(f, PUBLISH, "7", ":2\r\n");
+
+    /* Each node fails in turn, so one of them is the leader. The subscribers of a node end with it. */
+    static const char *const AFTER[FOUR] = {":1\r\n", ":0\r\n", ":0\r\n", ":0\r\n"};
+    for (int n = 0; n < FOUR; n++) {
+        four_kill(f, n);
+        four_run(f, 3000);
+        check_script(f, PUBLISH, "7", AFTER[n]);
+        four_restart(f, n);
+        four_run(f, 3000);
+        check_script(f, PUBLISH, "7", AFTER[n]);
+    }
+    four_stop(f);
+}
+
+static void test_a_script_counts_any_channel(void **state)
+{
+    (void)state;
+    check_scripts(four_start_raft());
+    check_scripts(four_start());
+}
+
+static void test_a_script_counts_a_subscription_of_its_own_pipeline(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft();
+    four_run(f, 10000);
+    for (int n = 0; n < FOUR; n++) {
+        four_ask(f, n, 0, "HELLO 3");
+        four_ask(f, n, 0, "SUBSCRIBE c");
+        four_send(f, n, 0, "UNSUBSCRIBE c\r\nEVAL \"return 100 + redis.call('PUBLISH', 'c', 'm')\" 0");
+        four_run(f, 50);
+        assert_non_null(strstr(four_take(f, n, 0), ":100\r\n"));
+    }
+    four_stop(f);
+}
+
+static void count_logged_bytes(void *bytes, int n, const struct effect *e)
+{
+    *(size_t *)bytes += n == 0 && e->type == EF_LOG ? e->data.len : 0;
+}
+
+/* The channels are more than the journal holds, and take several entries. */
+static void test_the_log_gets_each_channel_once(void **state)
+{
+    (void)state;
+    enum { CHANNELS = 100000 };
+    struct four *f = four_start_raft();
+    size_t bytes = 0;
+    four_run(f, 10000);
+    check_script(f, PUBLISH, "7", ":0\r\n");
+    four_observe(f, count_logged_bytes, &bytes);
+    for_channels(f, 1, "SUBSCRIBE", CHANNELS);
+    assert_in_range(bytes, 0, 1000);
+    check_script(f, PUBLISH, "99999", ":1\r\n");
+    assert_in_range(bytes, CHANNELS, 20 * CHANNELS);
+    bytes = 0;
+    for_channels(f, 2, "SUBSCRIBE", 1);
+    check_script(f, PUBLISH, "0", ":2\r\n");
+    check_script(f, PUBLISH, "100000", ":0\r\n");
+    assert_in_range(bytes, 1, 4000);
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_batch_shares_one_census),
+        cmocka_unit_test(test_a_script_counts_any_channel),
+        cmocka_unit_test(test_a_script_counts_a_subscription_of_its_own_pipeline),
+        cmocka_unit_test(test_the_log_gets_each_channel_once),
         cmocka_unit_test(test_a_subscription_counts_before_it_is_confirmed),
         cmocka_unit_test(test_a_closed_or_refused_subscription_no_longer_counts),
         cmocka_unit_test(test_a_subscription_counts_while_earlier_commands_run),

@@ -46,6 +46,8 @@ static const struct {
     {13, "A library's write of unknown outcome cannot overwrite that client's later writes, even on a busy key."},
     {13, "A transaction that reaches a limit runs its remaining commands, as after any other error."},
     {13, "A node that starts with an edited ACL_FILE refuses clients until it gets ACL LOAD or ACL SAVE."},
+    {13, "A client that reads a blocking pop's reply slowly keeps its element, instead of being disconnected."},
+    {13, "PUBLISH and PUBSUB NUMSUB in scripts count the subscribers of any number of channels."},
 };
 
 static void add_change(struct upgrade_check *k, uint64_t version, const char *text)

@@ -13,6 +13,7 @@
 #include "nodes/keyspace/host/full_disk_admission.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/host/engine_state.h"
+#include "nodes/keyspace/host/subscriber_updates.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/replicated/engine/received_batch.h"
 #include "nodes/queue_node/group_queue.h"
@@ -197,6 +198,10 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
         }
     }
     buf_fini(&scratch);
+    if (!waits && b.flags & BATCH_SCRIPTS && !subscriber_updates_propose(n, g)) {
+        *st = FORWARD_NOT_READY;
+        return true;
+    }
     return waits;
 }
 

@@ -24,6 +24,7 @@
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/replicated/engine/received_batch.h"
+#include "nodes/replicated/engine/receiver_counts.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/keyspace/survey/key_survey.h"
 #include "nodes/keyspace/survey/survey_views.h"
@@ -59,6 +60,9 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
     struct buf payload = {0};
     if (e->id != SERVICE_ENGINE) {
         return legacy_transaction_authorize(g, e);
+    }
+    if (is_subscriber_update(g->cluster_version, e->op)) {
+        return true; /* A member can change only its own view. */
     }
     bool allowed = batch_receive(engine_machine(g), g->cluster_version, e->op, &in) && !(in.b.flags & BATCH_POPS) &&
                    (origin_is(in.b.req.origin, e->origin) || MUTANT("ENGINE_ORIGIN"));
@@ -136,6 +140,12 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     struct received_batch in;
     if (e->id != SERVICE_ENGINE) {
         legacy_transaction_apply(n, g, e);
+        return;
+    }
+    if (is_subscriber_update(g->cluster_version, e->op)) {
+        struct node_execution update;
+        subscriber_update_apply(node_execution_open_entry(&update, n, g, e));
+        node_execution_close(&update);
         return;
     }
     if (g->cluster_version < FEATURE_ENGINE || !batch_receive(engine_machine(g), g->cluster_version, e->op, &in)) {
@@ -284,6 +294,9 @@ static void open_engine(struct node *n)
 static void close_engine(struct node *n)
 {
     struct engine_node *e = engine_node(n);
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        buf_fini(&engine_group(n, i)->subscriber_updates.counts);
+    }
     client_queues_close(n);
     blocked_clients_free(e->blocked);
     waiters_free(e->waiters);
@@ -300,6 +313,7 @@ bool engine_flush(struct node *n)
     blocked_clients_turn(n);
     waiters_turn(n);
     receipts_turn(n);
+    pubsub_report_subscribers(n); /* A script must count the subscriptions that preceded it at this node. */
     bool sent = client_queues_flush(n);
     if (sent || list_empty(&engine_node(n)->ready)) {
         censuses_send(n);

@@ -20,6 +20,7 @@ service_files += files(
   'host/ceiling_votes.c',
   'host/choose_receiver_counts.c',
   'host/exec_report.c',
+  'host/subscriber_updates.c',
   'host/full_disk_admission.c',
   'host/internal_command.c',
   'host/key_events.c',

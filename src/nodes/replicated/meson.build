@@ -102,6 +102,7 @@ service_files += files(
   'machine/ceiling_state.c',
   'machine/engine_machine.c',
   'machine/expired_moves.c',
+  'machine/subscriber_table.c',
   'machine/handover_table.c',
   'machine/script_table.c',
   'machine/upload_table.c',

@@ -19,8 +19,9 @@ def wait_for_count(client, count, *command):
     wait_for(f'{command} to return {count}', lambda: client.cmd(*command) == count)
 
 
+@traits(tier='extended', pbft=True)
 def test_scripts_and_transactions_count_the_subscribers_of_all_nodes():
-    needs_one_program('older nodes do not report their subscribers')
+    needs_one_program('older nodes count only some channels', since=13)
     with Cluster(3, env=NO_ELECTIONS) as cluster:
         wait_raised(cluster)
         settled(cluster)
@@ -37,12 +38,12 @@ def test_scripts_and_transactions_count_the_subscribers_of_all_nodes():
         assert [publisher.cmd('EVAL', BY_ARGUMENT, 1, 'news:a', word) for word in ('PUBLISH', 'SPUBLISH')] == [3, 0]
         assert transaction(publisher, ('PUBLISH', 'news:a', 'm'), ('EVAL', COMPUTED, 0, 'b')) == [3, 1]
 
-        # These are too many for a log entry, which then has only the counts of the script's arguments.
         with second.client() as many:
-            subscribe(many, *(f'other:{i}' for i in range(100)))
-            wait_for_count(publisher, 1, 'EVAL', COMPUTED, 0, 'c')
-            assert [publisher.cmd('EVAL', BY_ARGUMENT, 1, f'news:{name}', 'PUBLISH') for name in 'abc'] == [3, 1, 0]
-        wait_for_count(publisher, 0, 'EVAL', COMPUTED, 0, 'c')
+            subscribe(many, *(f'news:{i}' for i in range(100)))
+            wait_for_count(publisher, 1, 'EVAL', COMPUTED, 0, 99)
+            assert [publisher.cmd('EVAL', COMPUTED, 0, name) for name in 'abc'] == [3, 1, 0]
+            assert transaction(publisher, *(('EVAL', COMPUTED, 0, name) for name in 'abc'), ('PUBLISH', 'news:c', 'm')) == [3, 1, 0, 0]
+        wait_for_count(publisher, 0, 'EVAL', COMPUTED, 0, 99)
 
 
 def subscribe_in_every_way(connect):
@@ -70,16 +71,16 @@ def check_numsub(subscribed_node, asked_nodes):
         wait_for_count(client, 1, 'EVAL', CALL, 0, 'SPUBLISH', 'news:c', 'm')
         assert [client.cmd('EVAL_RO', NUMSUB, 0, name) for name in 'abca'] == [2, 0, 0, 2]
         assert counts_of_arguments(client) == expected
-    # With so many channels, only the arguments are counted, and any other channel counts 1.
-    subscribers.append(subscribe(subscribed_node.client(), *(f'other:{i}' for i in range(100))))
+    subscribers.append(subscribe(subscribed_node.client(), *(f'news:{i}' for i in range(100))))
     for client in clients:
-        wait_for_count(client, 1, 'EVAL', NUMSUB, 0, 'c')
+        wait_for_count(client, 1, 'EVAL', NUMSUB, 0, 99)
+        assert client.cmd('EVAL', NUMSUB, 0, 'c') == 0 and client.cmd('EVAL', COMPUTED, 0, 'c') == 0
         assert counts_of_arguments(client) == expected
 
 
 @traits(pbft=True)
 def test_numsub_in_scripts_replies_as_redis_does():
-    needs_one_program('scripts cannot call PUBSUB', since=10)
+    needs_one_program('older nodes count only some channels', since=13)
     with Cluster(3, env=NO_ELECTIONS) as cluster:
         wait_raised(cluster)
         settled(cluster)
@@ -88,9 +89,21 @@ def test_numsub_in_scripts_replies_as_redis_does():
 
 def test_numsub_in_scripts_counts_across_gateways():
     needs_raft('there are no gateways')
-    needs_one_program('scripts cannot call PUBSUB', since=10)
+    needs_one_program('older nodes count only some channels', since=13)
     with behind_gateways(2, members=1) as (cluster, first, second):
         check_numsub(first, [first, second, cluster.nodes[0]])
+
+
+@traits(tier='default')
+def test_a_transaction_over_http_counts_across_gateways():
+    needs_raft('there are no gateways')
+    needs_one_program('older gateways report 1', since=13)
+    with behind_gateways(1, members=1) as (cluster, gateway):
+        subscribers = [subscribe(node.client(), 'news:a') for node in (gateway, cluster.nodes[0], cluster.nodes[0])]
+        commands = [['PUBLISH', 'news:a', 'm'], ['SET', 'k', 'v'], ['EVAL', COMPUTED, '0', 'a'], ['PUBLISH', 'news:b', 'm']]
+        for part, results in (commands, [3, 'OK', 3, 0]), (commands[:1], [3]), (commands[2:], [3, 0]):
+            assert gateway.request('POST', '/txn', {'commands': part})[1]['results'] == results
+        assert all(subscriber.read() == [b'message', b'news:a', b'm'] for subscriber in subscribers)
 
 
 @traits(tier='default')

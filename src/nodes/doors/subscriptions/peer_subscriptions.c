@@ -72,6 +72,7 @@ static void add_count(const struct node *n, node_id_t from, struct peer_subscrip
     memcpy(r->pattern, s->pattern.ptr, s->pattern.len);
     r->value.pattern.ptr = r->pattern;
     r->value.count = peer_count_limited(s->count);
+    subscriptions_journal(n, r->value, (int32_t)r->value.count);
     p->bytes += bytes;
     p->pattern_work += work_of(s);
     map_insert(&p->by_id, &r->by_id, hash_u64(s->id ^ n->hash_key));
@@ -94,6 +95,7 @@ static void remove_count(const struct node *n, struct peer_subscriptions *p, str
         n->doors->subscriptions->of_gateways.pattern_work -= work_of(&take_r->value);
         list_remove(&take_r->of_gateways);
     }
+    subscriptions_journal(n, take_r->value, -(int32_t)take_r->value.count);
     p->bytes -= sizeof *take_r + take_r->value.pattern.len;
     p->pattern_work -= work_of(&take_r->value);
     map_remove(&p->by_id, &take_r->by_id);
@@ -104,13 +106,14 @@ static void remove_count(const struct node *n, struct peer_subscriptions *p, str
     free(take_r);
 }
 
-void peer_subscriptions_clear(struct peer_subscriptions *p)
+void peer_subscriptions_clear(const struct node *n, struct peer_subscriptions *p)
 {
     if (p->link != 0) {
-        size_t at = 0;
-        for (struct map_node *node; (node = map_take(&p->by_id, &at)) != NULL;) {
-            free(CONTAINER_OF(node, struct reported_count, by_id)->indexed);
-            free(CONTAINER_OF(node, struct reported_count, by_id));
+        list_each_safe (it, &p->channels) {
+            remove_count(n, p, CONTAINER_OF(it, struct reported_count, link));
+        }
+        list_each_safe (it, &p->patterns) {
+            remove_count(n, p, CONTAINER_OF(it, struct reported_count, link));
         }
         map_fini(&p->by_id);
         name_index_fini(&p->patterns_by_prefix);
@@ -122,13 +125,7 @@ void gateway_subscriptions_free(struct node *n, struct gateway *w)
 {
     struct peer_subscriptions *p = w->subscriptions;
     if (p != NULL) {
-        list_each_safe (it, &p->channels) {
-            remove_count(n, p, CONTAINER_OF(it, struct reported_count, link));
-        }
-        list_each_safe (it, &p->patterns) {
-            remove_count(n, p, CONTAINER_OF(it, struct reported_count, link));
-        }
-        peer_subscriptions_clear(p);
+        peer_subscriptions_clear(n, p);
         free(p);
         w->subscriptions = NULL;
     }
@@ -142,7 +139,7 @@ bool peer_subscriptions_receive(struct node *n, const struct node_peer *from, st
     }
     struct peer_subscriptions *p = w != NULL ? w->subscriptions : &n->doors->subscriptions->of_peer[from - n->peers];
     if (p->link != from->link) {
-        peer_subscriptions_clear(p);
+        peer_subscriptions_clear(n, p);
         p->link = from->link;
         map_init(&p->by_id);
         list_init(&p->channels);
@@ -171,7 +168,7 @@ void peer_subscriptions_expire(struct node *n)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (reports_of(n, i) == NULL) {
-            peer_subscriptions_clear(&n->doors->subscriptions->of_peer[i]);
+            peer_subscriptions_clear(n, &n->doors->subscriptions->of_peer[i]);
         }
     }
     const struct gateway_reports *shared = &n->doors->subscriptions->of_gateways;
@@ -247,14 +244,31 @@ static bool put_list(struct list *counts, size_t max_bytes, struct buf *out)
 
 static bool put_reports(struct peer_subscriptions *p, size_t max_bytes, struct buf *out)
 {
-    return p == NULL ||
-           (!p->overflowed && put_list(&p->channels, max_bytes, out) && put_list(&p->patterns, max_bytes, out));
+    return p == NULL || p->link == 0 ||
+           (put_list(&p->channels, max_bytes, out) && put_list(&p->patterns, max_bytes, out));
+}
+
+static uint8_t gaps_of(const struct peer_subscriptions *p)
+{
+    return p == NULL ? 0 : (p->overflowed ? GAP_IN_REPORTS : 0) | (p->lacks_channels ? GAP_IN_CHANNELS : 0);
+}
+
+uint8_t peer_subscriptions_gaps(const struct node *n)
+{
+    uint8_t gaps = 0;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        gaps |= gaps_of(reports_of(n, i));
+    }
+    gateways_each (w, n) {
+        gaps |= gaps_of(w->subscriptions);
+    }
+    return gaps;
 }
 
 bool peer_subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (!put_reports(reports_of(n, i), max_bytes, out)) {
+        if (!put_reports(&n->doors->subscriptions->of_peer[i], max_bytes, out)) {
             return false;
         }
     }

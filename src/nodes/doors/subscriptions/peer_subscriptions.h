@@ -60,7 +60,7 @@ bool peer_subscriptions_receive(struct node *n, const struct node_peer *from, st
 
 /* Frees the reports of the peers whose links have ended. */
 void peer_subscriptions_expire(struct node *n);
-void peer_subscriptions_clear(struct peer_subscriptions *p);
+void peer_subscriptions_clear(const struct node *n, struct peer_subscriptions *p);
 
 /* Returns a channel's subscribers at the linked peers, with or without those by pattern. A peer whose reports have
  * overflowed counts as having at least one. */
@@ -70,7 +70,12 @@ uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind k
 uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum subscription_kind kind, slice_t channel,
                                      bool patterns);
 
-/* Appends the counts of all linked peers. Returns false if they are not all known, or `out` grew beyond max_bytes. */
+/* Returns 0 if no report of a peer or gateway was dropped, and otherwise these bits. */
+enum { GAP_IN_REPORTS = 1, GAP_IN_CHANNELS = 2 };
+uint8_t peer_subscriptions_gaps(const struct node *n);
+
+/* Appends the counts that peers and gateways have reported, including those that peer_subscriptions_expire() has yet to
+ * free. Returns false if `out` grew beyond max_bytes. */
 bool peer_subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out);
 
 /* Returns how many subscribers of a gateway would receive a message, or at least 1 if its reports have overflowed. */

@@ -3,7 +3,7 @@
 
 #include "utils/glob.h"
 
-enum { LISTING_STEP_WORK = 16 };
+enum { LISTING_STEP_WORK = 16, JOURNAL_BYTES_MAX = 1024 * 1024 };
 
 uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_t name, bool patterns)
 {
@@ -32,6 +32,18 @@ bool subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf
         }
     }
     return true;
+}
+
+void subscriptions_journal(const struct node *n, struct subscriber_count s, int32_t change)
+{
+    struct subscriptions *all = n->doors->subscriptions;
+    if (all->journal.len >= JOURNAL_BYTES_MAX) {
+        buf_consume(&all->journal, JOURNAL_BYTES_MAX / 2);
+        all->journal_start += JOURNAL_BYTES_MAX / 2;
+    }
+    s.count = (uint32_t)change;
+    s.pattern = s.kind == SUBSCRIPTION_PATTERN ? s.pattern : SLICE_NONE;
+    subscriber_count_put(&all->journal, s);
 }
 
 struct listing {

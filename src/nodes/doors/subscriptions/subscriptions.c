@@ -73,9 +73,10 @@ void subscriptions_free(struct node *n)
     map_fini(&s->by_pair);
     name_index_fini(&s->patterns_by_prefix);
     for (uint32_t i = 0; i < NODE_PEERS_MAX; i++) {
-        peer_subscriptions_clear(&s->of_peer[i]);
+        peer_subscriptions_clear(n, &s->of_peer[i]);
     }
     buf_fini(&s->changes);
+    buf_fini(&s->journal);
     buf_fini(&s->encoded);
     free(s);
 }
@@ -201,7 +202,9 @@ static void count_subscription(struct node *n, const struct subscription *s, int
     int64_t bytes = (int64_t)subscriptions_bytes(&name, 1);
     conn_holds_long(n, s->conn, change > 0 ? bytes : -bytes);
     if (ch->fed) {
-        subscriber_count_put(&table_of(n)->changes, subscriber_report_of(n, ch->kind, name, ch->count));
+        struct subscriber_count report = subscriber_report_of(n, ch->kind, name, ch->count);
+        subscriber_count_put(&table_of(n)->changes, report);
+        subscriptions_journal(n, report, change);
     }
 }
 

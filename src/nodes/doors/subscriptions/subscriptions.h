@@ -25,6 +25,10 @@ struct subscriptions {
     struct buf encoded;  /* the message that is being delivered */
     struct list holding; /* the subscribers whose messages wait for a reply (subscriptions_note_publisher) */
     struct buf changes;  /* a struct subscriber_count for each change that the peers have not been sent */
+    /* The latest changes of the whole cluster's counts, as a list of struct subscriber_count with signed counts, and
+     * the offset of its first byte among all that were ever recorded. */
+    struct buf journal;
+    uint64_t journal_start;
     struct peer_subscriptions of_peer[NODE_PEERS_MAX]; /* by index in node.peers */
     struct gateway_reports of_gateways;
 };
@@ -109,6 +113,9 @@ uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_
 /* Appends a struct subscriber_count for each channel and pattern of this node on which clients can publish. Stops and
  * returns false once `out` has grown beyond max_bytes. */
 bool subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out);
+
+/* Records in the journal that a channel or pattern has gained `change` subscribers at some node. */
+void subscriptions_journal(const struct node *n, struct subscriber_count s, int32_t change);
 
 /* The outcome of subscriptions_list. The values are sent to peers. */
 enum listing_status {

@@ -1,8 +1,9 @@
 /* Implements choose_receiver_counts.h.
  *
- * The client's node puts counts into a script's unit if the script or its arguments mention PUBLISH or NUMSUB. If the
- * counts of all channels exceed 1 KiB, it includes only the channels that the first 24 keys and arguments name. A
- * channel that is not covered counts 1, because Redisson and Nchan do not publish after a 0. */
+ * Below FEATURE_EXACT_SUBSCRIBERS, the client's node puts counts into a script's unit if the script or its arguments
+ * mention PUBLISH or NUMSUB. If the counts of all channels exceed 1 KiB, it includes only the channels that the first
+ * 24 keys and arguments name. A channel that is not covered counts 1, because Redisson and Nchan do not publish after a
+ * 0. */
 #include "nodes/keyspace/host/choose_receiver_counts.h"
 
 #include "nodes/doors/subscriptions/subscriptions.h"
@@ -66,7 +67,8 @@ static void put_counts_of_arguments(const struct script_call *c, struct buf *out
 /* Returns false, with `out` in any state, if the counts of the whole cluster exceed max_bytes. */
 static bool put_all_counts(const struct node *n, size_t max_bytes, struct buf *out)
 {
-    return subscriptions_put_counts(n, max_bytes, out) && peer_subscriptions_put_counts(n, max_bytes, out);
+    return peer_subscriptions_gaps(n) == 0 && subscriptions_put_counts(n, max_bytes, out) &&
+           peer_subscriptions_put_counts(n, max_bytes, out);
 }
 
 static void put_counts(const struct script_call *c, bool text_needs_counts, struct buf *out)
@@ -87,8 +89,9 @@ static void put_counts(const struct script_call *c, bool text_needs_counts, stru
 
 void receiver_counts_put(const struct call *c, bool text_needs_counts, struct buf *out)
 {
-    if (c->n->opt.is_gateway) {
-        buf_put_u8(out, false); /* It receives no reports, so every channel is unknown until the leader has the unit. */
+    /* A gateway receives no reports. At the newer version, counts matter only if the leader has yet to learn of it. */
+    if (c->n->opt.is_gateway || c->n->cluster_version >= FEATURE_EXACT_SUBSCRIBERS) {
+        buf_put_u8(out, false);
     } else {
         put_counts(&(struct script_call){c->n, c->argv, c->argc, c->conn->selected, RECEIVER_COUNTS_BYTES_MAX},
                    text_needs_counts, out);
@@ -136,7 +139,8 @@ static bool split_at_counts(slice_t info, slice_t *before, slice_t *after)
 slice_t receiver_counts_complete(struct node *n, const struct node_group *g, slice_t payload, struct buf *out)
 {
     struct batch b;
-    if (!batch_decode_head(slice_of(payload.ptr + 1, payload.len - 1), &b) ||
+    if (g->cluster_version >= FEATURE_EXACT_SUBSCRIBERS ||
+        !batch_decode_head(slice_of(payload.ptr + 1, payload.len - 1), &b) ||
         (b.flags & (BATCH_SCRIPTS | BATCH_PART | BATCH_UPLOADED)) != BATCH_SCRIPTS ||
         !batch_units_are_valid(&b, version_limits(n->cluster_version))) {
         return payload;

@@ -7,6 +7,7 @@
 #include "nodes/replicated/machine/ceiling_state.h"
 #include "nodes/node_state.h"
 
+struct call;
 struct client_queue;
 struct open_batch;
 
@@ -25,6 +26,16 @@ struct unit_upload {
     struct buf error; /* why a part has failed */
 };
 
+/* How far this node has brought a group's subscriber counts (subscriber_updates.h). */
+struct subscriber_updates {
+    uint64_t term;       /* the term for which the other members hold, plus 1 */
+    bool clears;         /* The next update must remove the earlier counts. */
+    struct buf counts;   /* the counts of the whole cluster, until they have all been proposed */
+    size_t counts_at;    /* the offset of the first that has not been proposed */
+    uint64_t journal_at; /* the offset of the first later change that has not been proposed (subscriptions.journal) */
+    uint8_t gaps;        /* the result of peer_subscriptions_gaps() when `counts` was filled */
+};
+
 /* The engine's private memory for each group. */
 struct engine_group {
     struct open_batch *filling[BATCH_CLASSES]; /* the batches that client_queues_flush() is filling */
@@ -33,6 +44,7 @@ struct engine_group {
     /* The version of the script rules that the group has confirmed to this node, and when they may next be sent. */
     uint64_t rules_version, rules_retry_ms;
     struct unit_upload upload;
+    struct subscriber_updates subscriber_updates;
     struct client_queue *shared_queue; /* see client_queue_add_shared() */
     /* With write-back, the u64 index, u64 term and declared keys (as `bytes`) of each BATCH_UPLOADED that this leader
      * has proposed and not applied. It must release those keys even if the upload is gone by then. */
@@ -82,6 +94,9 @@ static inline struct engine_node *engine_node(const struct node *n)
 }
 
 /* --- Scripts on the client's node (routing/route_script.c) */
+
+/* Appends the head of a unit's script_info, unless the call's transaction has it already. */
+void scripts_put_caller(const struct call *c, bool text_needs_counts, struct buf *out);
 
 /* Asks the groups other than `group` for the texts of concatenated SHAs, and then calls client_queue_supply_scripts().
  */

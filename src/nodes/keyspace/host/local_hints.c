@@ -1,5 +1,6 @@
 /* Implements replicated/engine/local_hints.h. */
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/keyspace/eviction/key_usage.h"
 #include "nodes/keyspace/host/ceiling_votes.h"
 #include "nodes/keyspace/host/node_execution.h"
@@ -19,6 +20,11 @@ bool hints_tries_writes(const struct local_hints *h, bool is_poll)
 bool hints_tries_scripts(const struct local_hints *h)
 {
     return group_tries_writes(h->n, h->g) && !ceiling_vote_is_due(h->n, h->g);
+}
+
+uint64_t hints_subscribers(const struct local_hints *h, enum subscription_kind kind, slice_t channel)
+{
+    return subscriptions_count(h->n, kind, channel, false) + peer_subscriptions_count(h->n, kind, channel, false);
 }
 
 bool hints_write_needs_leader(const struct local_hints *h, uint32_t database)

@@ -48,6 +48,7 @@ struct publication {
     struct publication *next;
     uint32_t channel; /* its number among the names of the census */
     uint64_t receivers;
+    bool by_engine; /* The engine's reply has the count. */
 };
 
 struct census {
@@ -450,7 +451,7 @@ void census_take(struct call *c, enum census_question question, enum subscriptio
 static void take_engine_reply(struct node *n, struct gather *g, uint32_t number, slice_t reply)
 {
     (void)number;
-    if (reply.ptr[0] == '-') {
+    if (reply.ptr[0] == '-' || ((struct publication *)g)->by_engine) {
         gather_reply(n, g, reply); /* A transaction that has failed discards the slot next. */
     }
 }
@@ -512,15 +513,16 @@ static void join_census(struct node *n, struct publication *p, enum subscription
     }
 }
 
-struct cache_join *census_count_receivers(struct call *c, enum subscription_kind kind, slice_t channel)
+struct cache_join *census_count_receivers(struct call *c, enum subscription_kind kind, slice_t channel, bool by_engine)
 {
     struct publication *p = gather_new(c->n, &PUBLICATION, c);
+    p->by_engine = by_engine;
     p->receivers = subscriptions_count(c->n, kind, channel, kind == SUBSCRIPTION_CHANNEL);
-    /* A gateway receives no reports, so its transactions take a census. Over HTTP they cannot wait for one. */
-    if (c->transaction != NULL && !c->n->opt.is_gateway) {
+    /* A transaction takes a census only if the reports are incomplete, or at a gateway, which receives none. Over HTTP
+     * it cannot wait for one. */
+    bool has_reports = !c->n->opt.is_gateway && peer_subscriptions_gaps(c->n) == 0;
+    if (c->transaction != NULL && (has_reports || c->conn->kind == DOOR_HTTP)) {
         p->receivers += peer_subscriptions_count(c->n, kind, channel, kind == SUBSCRIPTION_CHANNEL);
-    } else if (c->transaction != NULL && c->conn->kind == DOOR_HTTP) {
-        p->receivers += p->receivers == 0;
     } else if (c->n->n_peers > 0 || !list_empty(&c->n->gateways.all)) {
         join_census(c->n, p, kind, channel);
     }

@@ -45,8 +45,8 @@ void census_take(struct call *c, enum census_question question, enum subscriptio
 
 /* Returns a gather that replies to a PUBLISH with the number of its receivers. Inside a transaction it uses what the
  * peers last reported. The caller must call gather_go() on it. Before that it may expect one more answer from the
- * engine, whose error then becomes the reply. */
-struct cache_join *census_count_receivers(struct call *c, enum subscription_kind kind, slice_t channel);
+ * engine, whose error then becomes the reply. With `by_engine`, so does its count. */
+struct cache_join *census_count_receivers(struct call *c, enum subscription_kind kind, slice_t channel, bool by_engine);
 
 /* Asks the peers about the channels of all publications since the last call. It must be called when the node sends its
  * batches, so that the answers arrive while those are being committed. */

@@ -1,8 +1,8 @@
 /* Implements PUBLISH, SPUBLISH and PUBSUB.
  *
  * A publication is a write in the log of its database's group, or of its transaction's or script's group. Replicas do
- * not know the subscribers. A script gets the count from its unit (receiver_counts.h). For a client, its node replaces
- * the replicated reply with the result of a census. */
+ * not know the subscribers. A script gets a replicated count (receiver_counts.h). For a client, its node replaces that
+ * with the result of a census. An HTTP transaction at a gateway cannot wait for one, and counts as a script does. */
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/doors/parked_call.h"
@@ -81,7 +81,14 @@ static void handle_publish(struct call *c)
     struct engine_call e = engine_call_of(c);
     e.any_group = true;
     subscriptions_note_publisher(c);
-    e.join = census_count_receivers(c, m.kind, m.channel);
+    struct buf script_info = {0};
+    bool counts_as_script = c->transaction != NULL && c->n->opt.is_gateway && c->conn->kind == DOOR_HTTP;
+    if (counts_as_script) {
+        scripts_put_caller(c, true, &script_info);
+        c->transaction->unit_flags |= UNIT_SCRIPTS;
+        e.script_info = buf_slice(&script_info);
+    }
+    e.join = census_count_receivers(c, m.kind, m.channel, counts_as_script);
     gather_expect(&e.join->g, 1);
     if (c->transaction != NULL && layout_relays_messages(&c->n->layout)) {
         submit_with_relay(c, e);
@@ -89,6 +96,7 @@ static void handle_publish(struct call *c)
         engine_submit(c, &e);
     }
     gather_go(c->n, &e.join->g);
+    buf_fini(&script_info);
 }
 
 /* --- PUBSUB */

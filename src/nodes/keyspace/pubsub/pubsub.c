@@ -50,8 +50,7 @@ static void send_counts(struct node *n, struct node_peer *to, slice_t counts)
     }
 }
 
-/* Sends all subscriber counts on each new link, and this turn's changes on the others. */
-static void report_subscribers(struct node *n)
+void pubsub_report_subscribers(struct node *n)
 {
     struct subscriptions *table = n->doors->subscriptions;
     if (table->by_pair.count == 0 && table->changes.len == 0) {
@@ -77,7 +76,7 @@ static void report_subscribers(struct node *n)
 
 void pubsub_turn(struct node *n)
 {
-    report_subscribers(n);
+    pubsub_report_subscribers(n);
     feed_turn(n);
     bool may_be_ready = !n->opt.is_gateway || pubsub_of(n)->feed.has_new_echo;
     pubsub_of(n)->feed.has_new_echo = false;

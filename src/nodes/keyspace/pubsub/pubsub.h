@@ -11,6 +11,9 @@ void pubsub_free(struct node *n);
 /* Delivers the messages that have become settled. Called at the end of each turn, before output is flushed. */
 void pubsub_turn(struct node *n);
 
+/* Sends all subscriber counts on each new link, and the latest changes on the others. */
+void pubsub_report_subscribers(struct node *n);
+
 /* Returns true if pubsub_turn() has left messages for the next turn. */
 bool pubsub_has_pending_work(const struct node *n);
 

@@ -46,8 +46,7 @@ static void put_rules(const struct call *c, struct buf *out)
     buf_fini(&rules);
 }
 
-/* Appends the head of a unit's script_info, unless the call's transaction has it already. */
-static void put_caller(const struct call *c, bool text_needs_counts, struct buf *out)
+void scripts_put_caller(const struct call *c, bool text_needs_counts, struct buf *out)
 {
     if (c->transaction != NULL && c->transaction->script_info.len > 0) {
         return;
@@ -150,7 +149,7 @@ static void submit_script(struct call *c, uint32_t group, slice_t sha, const sli
         buf_put_bytes(&omitted, *text);
     }
     const struct stored_script *stored = replica_script(c->n, group, sha);
-    put_caller(c, stored == NULL || stored->needs_counts, &info);
+    scripts_put_caller(c, stored == NULL || stored->needs_counts, &info);
     subscriptions_note_publisher(c);
     engine_submit(c, &(struct engine_call){.cmd = engine_find_command(c->n, argv[0]),
                                            .argv = argv,
@@ -390,7 +389,7 @@ static void submit_subcommand(struct call *c, bool writes, uint8_t info_flags)
     struct transaction *t = c->transaction;
     step_put_command(&s->step, 0, 0, c->argv, c->argc);
     if (writes) {
-        put_caller(&(struct call){.n = c->n, .conn = c->conn}, false, &s->info);
+        scripts_put_caller(&(struct call){.n = c->n, .conn = c->conn}, false, &s->info);
     }
     for (uint32_t i = 2; i < c->argc && !writes; i++) {
         bool here = local_script_find(c->n, c->argv[i]) || known_script_by_sha(c->argv[i]);
@@ -404,7 +403,7 @@ static void submit_subcommand(struct call *c, bool writes, uint8_t info_flags)
         return;
     }
     if (writes) {
-        put_caller(c, false, &t->script_info);
+        scripts_put_caller(c, false, &t->script_info);
         t->script_info.ptr[0] |= info_flags;
         t->unit_flags |= UNIT_SCRIPTS;
         t->writes = true;

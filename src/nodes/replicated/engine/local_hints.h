@@ -3,6 +3,7 @@
 #ifndef SYN_NODES_REPLICATED_ENGINE_LOCAL_HINTS_H
 #define SYN_NODES_REPLICATED_ENGINE_LOCAL_HINTS_H
 
+#include "nodes/replicated/channels.h"
 #include "utils/buf.h"
 #include "utils/settings/eviction_policy.h"
 
@@ -16,6 +17,9 @@ bool hints_tries_writes(const struct local_hints *h, bool is_poll);
 
 /* Returns true if a script may be tried outside the log. */
 bool hints_tries_scripts(const struct local_hints *h);
+
+/* Returns the number of a channel's subscribers in the cluster, without those by pattern. */
+uint64_t hints_subscribers(const struct local_hints *h, enum subscription_kind kind, slice_t channel);
 
 /* With write-back, returns true if a write may lack room, so that the key's owner must not acknowledge it. */
 bool hints_write_needs_leader(const struct local_hints *h, uint32_t database);

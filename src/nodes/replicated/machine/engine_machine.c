@@ -9,6 +9,7 @@
  * - script records: the stored scripts.
  * - HANDOVER: pop records, in the order in which they expire.
  * - UPLOAD: the bytes received so far of each large command or transaction.
+ * - SUBSCRIBER: the subscriber counts.
  * - END: nothing. */
 #include "nodes/replicated/machine/engine_machine.h"
 
@@ -28,8 +29,8 @@ enum {
     REC_EXPIRED_MOVES = REC_CEILING - 1
 };
 
-/* The values of engine_machine.table for the last two tables. */
-enum { HANDOVER_TABLE = DEDUP_TABLES + SCRIPTS_INVALID, UPLOAD_TABLE };
+/* The values of engine_machine.table for the last three tables. */
+enum { HANDOVER_TABLE = DEDUP_TABLES + SCRIPTS_INVALID, UPLOAD_TABLE, SUBSCRIBER_TABLE };
 
 struct engine_machine *engine_machine_new(const struct bounds *bounds, uint64_t hash_key, bool no_dedup)
 {
@@ -41,6 +42,7 @@ struct engine_machine *engine_machine_new(const struct bounds *bounds, uint64_t 
     script_table_init(&m->scripts, &m->snap_writer, 1 + DEDUP_TABLES);
     handover_table_init(&m->handovers, &m->snap_writer, 1 + DEDUP_TABLES + SCRIPT_CLASSES);
     upload_table_init(&m->uploads, &m->snap_writer, 2 + DEDUP_TABLES + SCRIPT_CLASSES);
+    subscriber_table_init(&m->subscribers, &m->snap_writer, 3 + DEDUP_TABLES + SCRIPT_CLASSES, hash_key);
     return m;
 }
 
@@ -53,6 +55,7 @@ void engine_machine_free(void *machine)
     handover_table_fini(&m->handovers);
     buf_fini(&m->expired_moves.ids);
     upload_table_fini(&m->uploads);
+    subscriber_table_fini(&m->subscribers);
     record_reader_fini(&m->in);
     free(m);
 }
@@ -75,7 +78,7 @@ uint64_t engine_machine_state_hash(const void *machine)
     const struct engine_machine *m = machine;
     return dedup_hash(&m->dedup) ^ policy_table_hash(&m->policies) ^ script_table_hash(&m->scripts) ^
            handover_table_hash(&m->handovers) ^ upload_table_hash(&m->uploads) ^ m->ceiling.digest ^
-           expired_moves_hash(&m->expired_moves);
+           expired_moves_hash(&m->expired_moves) ^ m->subscribers.hash;
 }
 
 uint64_t engine_machine_snapshot_bytes(const void *machine)
@@ -83,7 +86,7 @@ uint64_t engine_machine_snapshot_bytes(const void *machine)
     const struct engine_machine *m = machine;
     return m->dedup.n_records * sizeof(struct record) + m->dedup.n_idems * sizeof(struct idem) +
            m->scripts.classes[SCRIPTS_LOADED].bytes + m->scripts.classes[SCRIPTS_EVALUATED].bytes + m->handovers.bytes +
-           m->uploads.bytes;
+           m->uploads.bytes + m->subscribers.by_id.count * sizeof(struct subscriber_count);
 }
 
 void engine_machine_snapshot_begin(void *machine, uint32_t version, struct buf *head, struct buf *files)
@@ -120,6 +123,9 @@ void engine_machine_snapshot_begin(void *machine, uint32_t version, struct buf *
 
 static bool write_table(struct engine_machine *m, size_t bytes)
 {
+    if (m->table == SUBSCRIBER_TABLE) {
+        return snap_write(&m->snap_writer, &m->subscribers.snap_table, &m->subscribers.all, bytes);
+    }
     if (m->table == UPLOAD_TABLE) {
         return upload_table_write(&m->uploads, bytes);
     }
@@ -136,7 +142,7 @@ bool engine_machine_snapshot_step(void *machine, size_t bytes, struct buf *out, 
     struct snap_writer *writer = &m->snap_writer;
     *id = SERVICE_ENGINE_SNAPSHOT;
     while (writer->active && (m->empty || write_table(m, bytes))) {
-        if (m->table++ == UPLOAD_TABLE || m->empty) {
+        if (m->table++ == SUBSCRIBER_TABLE || m->empty) {
             if (!m->empty) {
                 record_end(&writer->out, record_begin(&writer->out, REC_END));
             }
@@ -176,6 +182,9 @@ static bool load(void *arg, uint8_t kind, slice_t body)
     }
     if (kind == UPLOAD_RECORD_KIND) {
         return upload_table_restore(&m->uploads, body);
+    }
+    if (kind == SUBSCRIBER_RECORD_KIND) {
+        return subscriber_table_restore(&m->subscribers, body);
     }
     if (kind == HANDOVER_RECORD_KIND) {
         return handover_table_restore(&m->handovers, body);

@@ -1,6 +1,6 @@
 /* The replicated state of the command engine. It remembers the replies to recent batches, so that a request which is
  * resent after a change of leader is not applied twice (state_machine/dedup.h), the group's scripts, the
- * handovers of blocking pops, and the large units that are being uploaded. */
+ * handovers of blocking pops, the large units that are being uploaded, and the subscriber counts for scripts. */
 #ifndef SYN_NODES_REPLICATED_MACHINE_ENGINE_MACHINE_H
 #define SYN_NODES_REPLICATED_MACHINE_ENGINE_MACHINE_H
 
@@ -9,6 +9,7 @@
 #include "nodes/replicated/machine/handover_table.h"
 #include "nodes/replicated/machine/policy_table.h"
 #include "nodes/replicated/machine/script_table.h"
+#include "nodes/replicated/machine/subscriber_table.h"
 #include "nodes/replicated/machine/upload_table.h"
 #include "nodes/state_machine/dedup.h"
 #include "nodes/state_machine/snapshot_records.h"
@@ -22,8 +23,9 @@ struct engine_machine {
     struct handover_table handovers;
     struct expired_moves expired_moves;
     struct upload_table uploads;
+    struct subscriber_table subscribers;
     struct snap_writer snap_writer;
-    uint8_t table; /* what the snapshot is writing: a deduplication table, scripts, handovers or uploads */
+    uint8_t table; /* the table that the snapshot is writing */
     bool empty;    /* true if no entry preceded the current snapshot */
     /* The log time (the group's own clock) of the newest entry, and a digest of all entries and their replies. While
      * the digest is 0 the snapshot is empty, so that releases without this machine can read the group's snapshot. */
