@@ -131,11 +131,11 @@ const struct cli_command CLI_COMMANDS[] = {
     {"cache invalidate", cmd_cache_invalidate, "KEY", 1, 1, false, "",
      "Drops the cached copies of a key on all nodes, and prints how many. The key itself is not deleted.", "synaxis cache invalidate price:7"},
     {"user add", cmd_user_add, "USER [PATTERN...]", 1, NAMES_MAX, false, "role rules new-password-file replace",
-     "Creates a user with a role. It applies to the keys, topics, locks and channels that match a pattern (default: all).",
+     "Creates a user with a role. It applies to the keys, topics, locks and channels that match a pattern (default: all). --db confines the user to one database.",
      "synaxis user add root --role admin   # prompts for the password\nsynaxis user add shop 'shop:*' --role app --new-password-file shop.secret\n"
      "synaxis user add mailer mail --role consumer <mailer.secret"},
     {"user list", cmd_user_list, "", 0, 0, false, "", "Lists the users and their rules, without password hashes.", "synaxis user list"},
-    {"user password", cmd_user_password, "USER", 1, 1, false, "new-password-file keep-old", "Changes a user's password. Open connections stay logged in.",
+    {"user password", cmd_user_password, "USER", 1, 1, false, "new-password-file keep-old", "Changes a user's password. Open Redis connections stay logged in.",
      "synaxis user password shop\nsynaxis user password shop --keep-old --new-password-file next.secret"},
     {"user remove", cmd_user_remove, "USER", 1, 1, false, "yes", "Deletes a user and closes its connections. It asks before you delete yourself.",
      "synaxis user remove shop"},

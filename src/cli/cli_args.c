@@ -306,7 +306,7 @@ static void say_unknown(struct cli *c, const char *word)
         }
     }
     const char *near = word[1] == '-' ? cli_nearest(word + 2, names, n) : NULL;
-    fprintf(c->err, "synaxis: %s takes no option %s%s%s%s; see synaxis %s --help\n", c->command->path, word, near ? " (did you mean --" : "",
+    fprintf(c->err, "synaxis: %s takes no option %.*s%s%s%s; see synaxis %s --help\n", c->command->path, (int)strcspn(word, "="), word, near ? " (did you mean --" : "",
             near ? near : "", near ? "?)" : "", c->command->path);
 }
 

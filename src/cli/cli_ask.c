@@ -107,13 +107,15 @@ struct resp_login cli_login(const struct cli *c)
     const char *given = c->opt.password != NULL ? c->opt.password : url.password != NULL ? url.password : variable("SYNAXIS_PASSWORD");
     bool own = cluster_dir_nodes() != NULL || (c->opt.nodes == NULL && variable("SYNAXIS_NODES") == NULL);
     struct resp_login login = {.user = c->opt.user != NULL ? c->opt.user : url.user != NULL ? url.user : variable("SYNAXIS_USER"),
-                               .password = given == NULL && url.user != NULL ? "" : given,
+                               .password = given,
                                .name = administers(c) ? ADMIN_CLIENT_NAME : NULL,
                                .database = c->opt.database == CLI_UNSET ? UINT32_MAX : (uint32_t)c->opt.database,
                                .on_tls_refusal = cli_warn_of_tls_refusal};
     if (given == NULL && own) {
         cli_use_server_password(&login);
     }
+    /* Without a login, the command would run with the rights of user default. */
+    login.password = login.password == NULL && login.user != NULL ? "" : login.password;
     return login;
 }
 

@@ -134,6 +134,10 @@ static bool resolve_home(struct loading *l, const char *what, slice_t path, stru
 
 bool config_set(struct loading *l, enum setting s, slice_t value, enum setting_source source, const char *where)
 {
+    if (setting_table[s].type != SETTING_TYPE_SECRET && config_may_hold_secret(value)) {
+        buf_printf(l->error, "%s=*** (%s) seems to contain a secret: put each setting on its own line, and no login into an address", setting_table[s].name, where);
+        return false;
+    }
     struct buf path = {0};
     bool is_path = setting_table[s].type == SETTING_TYPE_PATH && value.len > 0;
     bool ok = (!is_path || resolve_home(l, setting_table[s].name, value, &path)) &&
@@ -141,9 +145,6 @@ bool config_set(struct loading *l, enum setting s, slice_t value, enum setting_s
               !config_refuse_ambiguous(l, s, is_path ? buf_slice(&path) : value, where);
     if (ok && setting_table[s].type == SETTING_TYPE_SECRET) {
         warn_of_unseen(l, s, value, where);
-    }
-    if (ok) {
-        config_warn_of_value(l, s, is_path ? buf_slice(&path) : value, where);
     }
     buf_fini(&path);
     return ok;
@@ -167,7 +168,8 @@ bool config_read_file(struct loading *l, slice_t path, const char *what, struct 
     bool ok = resolve_home(l, what, path, &full);
     if (ok && (l->in->read_file == NULL || !l->in->read_file(l->in->arg, (const char *)full.ptr, out, &why))) {
         buf_printf(l->error, "%s names ", what);
-        log_escape_text(l->error, buf_slice(&full));
+        /* Somebody may have given the secret itself, instead of the name of its file. */
+        log_escape_text(l->error, strcmp(what, "--config") == 0 ? buf_slice(&full) : SLICE_LIT("a file that cannot be read"));
         buf_printf(l->error, ": %s", why);
         ok = false;
     }

@@ -27,8 +27,6 @@ void config_suggest(const struct config *c, enum setting s, slice_t given, struc
 void config_warn_of_repeat(struct loading *l, const char *name, const char *where);
 /* Returns true, with an error that says how to write it, if the valid `value` can be read in two ways. */
 bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, const char *where);
-/* Adds a warning if the accepted `value` probably means something else than intended. It never shows a secret. */
-void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where);
 
 /* config_value.c: parses text into v->number and v->is_bytes. False: it is not a value of that setting. */
 bool setting_parse(const struct setting_info *s, slice_t text, struct setting_value *v);

@@ -415,7 +415,7 @@ static void secrets_come_from_files_and_are_never_shown(void **state)
     buf_fini(&out);
     assert_true(load("| REQUIREPASS_FILE=pw", files));
     assert_string_equal(config_text(&c, SETTING_REQUIREPASS), "hunter2");
-    refuses("| REQUIREPASS_FILE=gone", "REQUIREPASS_FILE~gone");
+    refuses("| REQUIREPASS_FILE=gone", "REQUIREPASS_FILE~cannot be read");
     refuses("--requirepass hunter2", "requirepass~command line");
     assert_null(strstr((char *)error.ptr, "hunter2"));
     refuses("--node-id-file x", "--node-id-file");

@@ -314,11 +314,6 @@ static void sizes_and_switches_are_read_as_people_write_them(void **state)
     refuses("| TLS_CERT=c TLS_KEY=k TLS_PLAIN=true", "it takes");
 }
 
-static bool has_warning(const char *text)
-{
-    return c.warnings.len > 0 && memmem(c.warnings.ptr, c.warnings.len, text, strlen(text)) != NULL;
-}
-
 static void likely_mistakes_are_not_accepted_silently(void **state)
 {
     (void)state;
@@ -333,9 +328,7 @@ static void likely_mistakes_are_not_accepted_silently(void **state)
     for (size_t i = 0; i < sizeof placeholders / sizeof *placeholders; i++) {
         char settings[64];
         snprintf(settings, sizeof settings, "| REQUIREPASS=%s", placeholders[i]);
-        accepts(settings);
-        assert_string_equal(config_text(&c, SETTING_REQUIREPASS), placeholders[i]);
-        assert_true(has_warning("is not expanded") && !has_warning("HUNTER"));
+        refuses(settings, "REQUIREPASS=***~not expanded");
     }
     refuses("| DATA_DIR=$STATE_DIRECTORY/data", "DATA_DIR~not expanded");
     accepts("| HOME=/root DATA_DIR=$HOME/data");
@@ -377,6 +370,9 @@ static void no_setting_drops_a_value_silently(void **state)
     const struct fake_file files[] = {
         {"0", "hunter-0123456789-0123456789-0123456789", 0}, {"1", "hunter-9876543210-9876543210-9876543210", 0}, {0}};
     for (int i = 0; i < SETTING_COUNT; i++) {
+        if (i == SETTING_STRICT_REDIS) {
+            continue; /* It has only one value. */
+        }
         struct buf flags = {0};
         append_flag(&flags, &setting_table[i], 0);
         append_flag(&flags, &setting_table[i], 1);

@@ -155,6 +155,28 @@ static void add_role(const struct cli *c, const struct role *role, struct acl_co
     add_words(command, role->commands);
 }
 
+/* Returns false after a usage error if the user could reach more than the database that the command line names. */
+static bool check_database(struct cli *c, const struct resp_client *client)
+{
+    const char *mistake = NULL;
+    if (c->opt.database == CLI_UNSET && client->endpoints[0].database != 0) {
+        mistake = "the address names a database: confine the user to it with --db, or take it out of the address";
+    }
+    for (uint32_t i = 0; i < c->opt.rules.n && c->opt.database != CLI_UNSET; i++) {
+        slice_t rest = slice_str(c->opt.rules.v[i]);
+        for (slice_t word; (word = next_word(&rest)).len > 0;) {
+            if (word.ptr[0] == '(' || slice_ieq(word, "alldbs") || slice_ieq(word, "resetdbs") ||
+                (word.len > 3 && slice_ieq(slice_of(word.ptr, 3), "db="))) {
+                mistake = "--db cannot be combined with selectors or other databases: write db=N in --rules instead";
+            }
+        }
+    }
+    if (mistake != NULL) {
+        fprintf(c->err, "synaxis: user add: %s\n", mistake);
+    }
+    return mistake == NULL;
+}
+
 int cmd_user_add(struct cli *c)
 {
     const struct role *role;
@@ -164,7 +186,9 @@ int cmd_user_add(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    code = check_user(c, &client, false);
+    code = check_database(c, &client) ? CLI_OK : CLI_USAGE;
+    client.login.database = 0; /* --db is about the new user, and not about this connection. */
+    code = code == CLI_OK ? check_user(c, &client, false) : code;
     code = code == CLI_OK ? begin_setuser(c, &command, "reset on") : code;
     if (code == CLI_OK) {
         if (role != NULL) {
@@ -172,6 +196,10 @@ int cmd_user_add(struct cli *c)
         }
         for (uint32_t i = 0; i < c->opt.rules.n; i++) {
             add_words(&command, c->opt.rules.v[i]);
+        }
+        if (c->opt.database != CLI_UNSET) {
+            add_words(&command, "db=");
+            buf_printf(&command.args[command.n - 1], "%u", (unsigned)c->opt.database);
         }
         code = send_command(c, &client, &command);
     }

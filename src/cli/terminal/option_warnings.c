@@ -1,6 +1,8 @@
 /* Refuses ambiguous values, and warns about ignored options (option_warnings.h). */
 #include "cli/terminal/option_warnings.h"
 
+#include "cli/commands.h"
+#include "utils/config.h"
 #include "utils/settings/units.h"
 
 #include <string.h>
@@ -75,31 +77,35 @@ static const struct ignored {
     const char *options;                  /* separated by spaces */
     bool (*applies)(const struct cli *c); /* NULL if the options are always ignored */
     const char *reason;
+    bool narrows; /* The options would narrow the command's effect, so they are refused. */
 } IGNORED[] = {
-    {"backup", "db", NULL, "a backup always contains all databases"},
-    {"restore,promote,rescue,inspect", "db", NULL, "the command always covers all databases"},
-    {"restore,rescue,inspect,completion,version,help", CONNECTION " tls", NULL, "the command connects to no node"},
-    {"keygen", CONNECTION, NULL, "the command connects to no node"},
+    {"backup", "db", NULL, "a backup always contains all databases", true},
+    {"restore,promote,switch,rescue,inspect", "db", NULL, "the command always covers all databases", true},
+    {"restore,rescue,inspect,completion,version,help", CONNECTION " tls", NULL, "the command connects to no node",
+     false},
+    {"keygen", CONNECTION, NULL, "the command connects to no node", false},
     {"init", "user password db tls cacert tls-server-name cert cert-key timeout", NULL,
-     "the command connects to no node"},
+     "the command connects to no node", false},
     {"backup,restore,rescue,healthcheck,completion,help,lock run,queue work,promote,init", "json", NULL,
-     "the command has no JSON output"},
-    {"healthcheck", "nodes", NULL, "the command checks the node on this machine, or the one that --http names"},
-    {"healthcheck", "user password db", NULL, "the readiness check needs no login"},
-    {"user add", "db", NULL, "only --rules db=N confines the user to a database"},
-    {"status,cluster,session,user,cache stats", "db", NULL, "the command concerns no particular database"},
-    {"status,cluster status", "watch interval json", with_can_stop, "--can-stop answers once, with its exit code"},
-    {"status,cluster status", "interval", without_watch, "it applies only to --watch"},
-    {"lock graph", "json", with_dot, "--dot selects another format"},
-    {"queue tail", "interval", without_follow, "it applies only to --follow"},
-    {"keygen", "days", without_tls, "only the certificates of --tls expire"},
-    {"import,export", "yes", with_check, "--check changes nothing"},
-    {"import,export", "yes", without_delete, "it applies only to --delete"},
-    {"bench lock", "seconds warmup", with_hold, "--hold runs until all locks are held"},
-    {"bench queue", "partitions", with_name, "the topic in --name keeps its partitions"},
-    {"bench queue", "connections pipeline batch rate", measures_consume, "consume fills the topic at full speed"},
-    {"bench queue", "consumers count", measures_publish, "publish runs no consumers"},
-    {"bench queue", "fill", measures_no_backlog, "it applies only to consume"},
+     "the command has no JSON output", false},
+    {"healthcheck", "nodes", NULL, "the command checks the node on this machine, or the one that --http names", true},
+    {"healthcheck", "user password db", NULL, "the readiness check needs no login", false},
+    {"status,cluster,session,user list,user password,user remove,cache stats", "db", NULL,
+     "the command concerns no particular database", true},
+    {"status,cluster status", "watch interval json", with_can_stop, "--can-stop answers once, with its exit code",
+     false},
+    {"status,cluster status", "interval", without_watch, "it applies only to --watch", false},
+    {"lock graph", "json", with_dot, "--dot selects another format", false},
+    {"queue tail", "interval", without_follow, "it applies only to --follow", false},
+    {"keygen", "days", without_tls, "only the certificates of --tls expire", true},
+    {"import,export", "yes", with_check, "--check changes nothing", false},
+    {"import,export", "yes", without_delete, "it applies only to --delete", false},
+    {"bench lock", "seconds warmup", with_hold, "--hold runs until all locks are held", true},
+    {"bench queue", "partitions spread", with_name, "the topic in --name keeps its partitions", false},
+    {"bench queue", "rate", measures_consume, "consume fills the topic at full speed", true},
+    {"bench queue", "connections pipeline batch", measures_consume, "consume fills the topic at full speed", false},
+    {"bench queue", "consumers count", measures_publish, "publish runs no consumers", true},
+    {"bench queue", "fill", measures_no_backlog, "it applies only to consume", false},
 };
 
 /* Returns true if an item of the list is `name`, or the first word of `name`. */
@@ -114,14 +120,16 @@ static bool is_listed(const char *list, const char *separator, const char *name)
     return false;
 }
 
-/* Returns why the command ignores the option, or NULL. If `c` is NULL, only the rows without a condition count. */
-static const char *reason_to_ignore(const struct cli_command *command, const struct cli_option *o, const struct cli *c)
+/* Returns the row that says why the command cannot use the option, or NULL. If `c` is NULL, only the rows without a
+ * condition count. */
+static const struct ignored *reason_to_ignore(const struct cli_command *command, const struct cli_option *o,
+                                              const struct cli *c)
 {
     for (size_t i = 0; i < sizeof IGNORED / sizeof *IGNORED; i++) {
         const struct ignored *row = &IGNORED[i];
         if (is_listed(row->commands, ",", command->path) && is_listed(row->options, " ", o->name) &&
             (row->applies == NULL || (c != NULL && row->applies(c)))) {
-            return row->reason;
+            return row;
         }
     }
     return NULL;
@@ -175,10 +183,19 @@ bool cli_review_options(const struct cli *c)
             fprintf(c->err, "synaxis: --%s is given more than once, with different values: give only one\n", o->name);
             return false;
         }
-        const char *reason = text != NULL ? reason_to_ignore(c->command, o, c) : NULL;
-        if (reason != NULL && !c->opt.quiet) {
-            fprintf(c->err, "synaxis: %s ignores --%s: %s\n", c->command->path, o->name, reason);
-        } else if (reason == NULL && text != NULL && is_ambiguous(c, o, text)) {
+        const struct ignored *row = text != NULL ? reason_to_ignore(c->command, o, c) : NULL;
+        if (row != NULL && row->narrows) {
+            fprintf(c->err, "synaxis: %s cannot honour --%s: %s\n", c->command->path, o->name, row->reason);
+            return false;
+        }
+        const char *key = strcmp(o->name, "lock-key") == 0 && cli_takes(c->command, o) ? lock_key(c) : NULL;
+        if (key != NULL && config_has_placeholder(slice_str(key))) {
+            fputs("synaxis: the lock's key looks like a variable that was not expanded\n", c->err);
+            return false;
+        }
+        if (row != NULL && !c->opt.quiet) {
+            fprintf(c->err, "synaxis: %s ignores --%s: %s\n", c->command->path, o->name, row->reason);
+        } else if (row == NULL && text != NULL && is_ambiguous(c, o, text)) {
             return false;
         }
     }

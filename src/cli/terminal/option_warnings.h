@@ -8,7 +8,8 @@
 bool cli_uses(const struct cli_command *command, const struct cli_option *option);
 
 /* Returns false, after saying why on c->err, if an option has two different values, or a value that can be read in two
- * ways. Unless --quiet is given, it also warns about each option that c->command ignores. --help skips the review. */
+ * ways, or would narrow an effect that c->command cannot narrow. Unless --quiet is given, it warns about the other
+ * options that the command ignores. --help skips the review. */
 bool cli_review_options(const struct cli *c);
 
 #endif

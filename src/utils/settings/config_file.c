@@ -88,7 +88,8 @@ static void suggest_line(struct loading *l, slice_t line)
     }
     slice_t value = config_trim(slice_of(line.ptr + n, line.len - n));
     value = value.len > 0 && value.ptr[0] == ':' ? config_trim(slice_of(value.ptr + 1, value.len - 1)) : value;
-    if (setting_find(slice_of(line.ptr, n), &s) && setting_table[s].type != SETTING_TYPE_SECRET && value.len > 0) {
+    if (setting_find(slice_of(line.ptr, n), &s) && setting_table[s].type != SETTING_TYPE_SECRET && value.len > 0 &&
+        !config_may_hold_secret(value)) {
         buf_printf(l->error, "; write %s=", setting_table[s].name);
         log_escape_text(l->error, value);
     }

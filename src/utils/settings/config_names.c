@@ -92,9 +92,11 @@ bool setting_nearest(slice_t name, enum setting *out)
 bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, const char *where)
 {
     enum setting nearest;
-    setting_nearest(name, &nearest);
+    /* Text that is unlike a name may be a secret that slipped onto its own line, or that lacks its "=". */
+    bool is_name = setting_nearest(name, &nearest) || redis_conf_is_directive(name) || prefix[0] != '\0';
     buf_append_str(l->error, prefix);
-    log_escape_text(l->error, truncate_name(name));
+    log_escape_text(l->error,
+                    is_name && memchr(name.ptr, ' ', name.len) == NULL ? truncate_name(name) : SLICE_LIT("***"));
     bool file = strip_file_suffix(name).len < name.len && setting_table[nearest].type == SETTING_TYPE_SECRET;
     buf_printf(l->error, " (%s) is not a known setting; the nearest is %s%s", where, setting_table[nearest].name,
                file ? "_FILE" : "");

@@ -70,25 +70,13 @@ bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, c
     } else if (info->type == SETTING_TYPE_CAPACITY && bare && parsed > PLAUSIBLE_ENTRIES_MAX) {
         snprintf(advice, sizeof advice, "write %llub for bytes, or at most %d for entries", number,
                  PLAUSIBLE_ENTRIES_MAX);
-    } else if (info->type != SETTING_TYPE_SECRET && config_has_placeholder(value)) {
+    } else if (config_has_placeholder(value)) {
         snprintf(advice, sizeof advice, "variables in a value are not expanded, so write the value itself");
     }
     if (advice[0] != '\0') {
         buf_printf(l->error, "%s=", info->name);
-        log_escape_text(l->error, value);
+        log_escape_text(l->error, info->type == SETTING_TYPE_SECRET ? SLICE_LIT("***") : value);
         buf_printf(l->error, " (%s) is ambiguous: %s", where, advice);
     }
     return advice[0] != '\0';
-}
-
-void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where)
-{
-    const struct setting_info *info = &setting_table[s];
-    struct buf *out = &l->c->warnings;
-    if (info->type == SETTING_TYPE_SECRET && config_has_placeholder(value)) {
-        buf_printf(out,
-                   "%s (%s) looks like a reference to a variable, but is not expanded: the secret is that very text. "
-                   "Write the secret itself, or use %s_FILE\n",
-                   info->name, where, info->name);
-    }
 }

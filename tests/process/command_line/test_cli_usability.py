@@ -69,12 +69,23 @@ def test_a_subcommand_that_drops_unnamed_messages_asks_first() -> None:
 def test_an_ignored_option_gets_a_warning_and_the_command_still_runs():
     with Cluster(1) as cluster:
         path = os.path.join(cluster.base, 'all.backup')
-        for words, ignored in ((['backup', path, '--db', 3, '--json', '-t', '9s'], ['db', 'json']),
+        for words, ignored in ((['backup', path, '--json', '-t', '9s'], ['json']),
                                (['inspect', path, '--nodes', 'localhost', '--json'], ['nodes']),
-                               (['healthcheck', '--nodes', 'localhost'], ['nodes']),
                                (['status', '--interval', '1s'], ['interval']),
                                (['lock', 'run', 'a', '--json', '--warn', '--grace', '1s', 'true'], ['json']),
                                (['lock', 'run', 'a', '--db', 3, '--grace', '1s', 'true'], [])):
             done = synaxis(cluster, *words)
             assert done.returncode == 0 and re.findall(r'ignores --(\w+): ', done.stderr) == ignored, done
-        assert synaxis(cluster, 'backup', path + '2', '--db', 3, '--quiet').stderr == ''
+        assert synaxis(cluster, 'backup', path + '2', '--json', '--quiet').stderr == ''
+
+
+def test_an_ignored_option_that_would_narrow_the_effect_is_refused():
+    with Cluster(1) as cluster:
+        path = os.path.join(cluster.base, 'never')
+        for line in (f'backup {path} --quiet --db 3', f'restore {path} --db 3', f'rescue {path} --db 3', 'promote --db 3',
+                     'switch --db 3', 'status --db 3', 'session end 1 --db 3', 'user remove shop --db 3', 'cache stats --db 3',
+                     'healthcheck --nodes localhost', f'keygen n1 --out {path} --days 1', 'bench lock --hold 1 --seconds 1',
+                     'bench queue consume --rate 1'):
+            done = synaxis(cluster, *line.split())
+            assert done.returncode == 2 and f'cannot honour {line.split()[-2]}' in done.stderr, done
+        assert not os.path.exists(path)

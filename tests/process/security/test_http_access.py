@@ -5,7 +5,6 @@ from support.events import Events
 from support.gateways import behind_gateways
 from traits import traits
 
-TRAITS = traits(pbft=True)
 SECRETS = {'REQUIREPASS': 'right', 'METRICS_PASSWORD': 'scrape'}
 
 
@@ -56,7 +55,7 @@ def test_metrics_need_a_login():
             assert stream.status == 403
 
 
-@traits(tier='extended')
+@traits(tier='extended', pbft=True)
 def test_metrics_are_served_without_a_majority():
     needs_one_program('its metrics are open', since=13)
     with Cluster(3, env=SECRETS) as cluster:

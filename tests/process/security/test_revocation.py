@@ -2,19 +2,20 @@
 import concurrent.futures
 import pathlib
 
-from harness import BINARY, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, Cluster, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from security.test_acl import as_user, basic, set_user
 from security.test_user_commands import user
 from support.events import Events
 from support.gateways import behind_gateways
 from traits import traits
 
-TRAITS = traits(tier='extended', pbft=True)
+TRAITS = traits(tier='extended')
 SECRET = {'GATEWAY_SECRET': 'sixteen bytes and more'}
 ROOT = 'user default off\nuser root on >secret ~* &* +@all\n'
 INTERN = 'user intern on >leaked ~* &* +@all\n'
 
 
+@traits(pbft=True)
 def test_no_rule_pretends_to_revoke_requirepass():
     needs_one_program('it accepts these rules', since=13)
     with Cluster(1, env={'REQUIREPASS': 'leaked'}) as cluster:
@@ -94,6 +95,7 @@ def as_root(node, *words):
         return retry(client.cmd, *words)
 
 
+@traits(pbft=True)
 def test_a_node_with_an_edited_acl_file_refuses_clients_until_it_is_loaded():
     needs_one_program('it ignores the edit', since=13)
     with Cluster(1, env={'REQUEST_TIMEOUT': '200ms'}, start=False) as cluster:
@@ -109,7 +111,7 @@ def test_a_node_with_an_edited_acl_file_refuses_clients_until_it_is_loaded():
             restart(node)
             check_refuses_clients(node)
             assert as_root(node, 'ACL', 'LOAD') == 'OK' and node.ready()
-            expect_error('WRONGPASS', as_user, node, 'intern', 'leaked')
+            expect_error('WRONGPASS', retry, as_user, node, 'intern', 'leaked')
         as_root(node, 'ACL', 'SETUSER', 'intern', 'on', '>leaked')
         assert as_root(node, 'ACL', 'SAVE') == 'OK' and paths[0].read_text().count('\n') == 3
         restart(node)
@@ -120,6 +122,7 @@ def test_a_node_with_an_edited_acl_file_refuses_clients_until_it_is_loaded():
         assert as_root(node, 'ACL', 'SAVE') == 'OK' and node.ready()
 
 
+@traits(pbft=True)
 def test_one_load_serves_the_nodes_that_have_the_same_file():
     needs_one_program('it ignores the edit', since=13)
     with Cluster(3, env={'REQUEST_TIMEOUT': '500ms'}, start=False) as cluster:
@@ -141,7 +144,6 @@ def test_one_load_serves_the_nodes_that_have_the_same_file():
 
 
 def test_an_upgrade_takes_the_acl_file_as_it_is():
-    needs_raft('one node suffices')
     with Cluster(1, env={'REQUEST_TIMEOUT': '200ms'}, start=False) as cluster:
         node, paths = cluster.nodes[0], give_files(cluster, ROOT + INTERN)
         node.start(released('d033241'))

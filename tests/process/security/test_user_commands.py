@@ -161,6 +161,30 @@ def test_users_are_added_changed_and_removed():
         assert done.returncode == 0 and client.cmd('ACL', 'USERS') == ['default'], done
 
 
+@traits(tier='default')
+def test_the_option_db_confines_a_new_user():
+    with one_node() as (cluster, client):
+        node = cluster.nodes[0]
+        for words in (('--db', '3', '--rules', 'alldbs'), ('--db', '3', '--rules', '(+get ~*)'), ('--db', '3', '--rules', 'db=4'),
+                      ('--nodes', f'redis://127.0.0.1:{node.resp}/3')):
+            done = user(cluster, 'add', 'shop', '--role', 'app', *words, stdin='pw')
+            assert done.returncode == 2 and '--db' in done.stderr and client.cmd('ACL', 'USERS') == ['default'], done
+        for database in 0, 3:
+            assert user(cluster, 'add', 'shop', '--role', 'app', '--db', str(database), '--replace', stdin='pw').returncode == 0
+            with node.client() as shop:
+                shop.cmd('AUTH', 'shop', 'pw')
+                assert shop.cmd('SELECT', database) == shop.cmd('SET', 'k', 'v') == 'OK'
+                expect_error('NOPERM', shop.cmd, 'SELECT', 5)
+
+
+@traits(tier='default')
+def test_a_named_user_never_runs_as_default():
+    with one_node() as (cluster, client):
+        client.cmd('ACL', 'SETUSER', 'ann', 'on', '>pw')
+        for done in user(cluster, 'list', '--user', 'ann'), user(cluster, 'list', SYNAXIS_USER='ann'):
+            assert done.returncode == 1 and 'WRONGPASS' in done.stderr and not done.stdout, done
+
+
 def test_a_typed_password_is_not_shown():
     with one_node() as (cluster, _):
         for repeated, code in (b'other', 2), (b'hunter2', 0):

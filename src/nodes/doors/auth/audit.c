@@ -149,7 +149,8 @@ static void write_line(struct node *n, slice_t reply, slice_t who, slice_t what,
     buf_append_slice(&line, who);
     const char *only_name = failed && !unknown ? name_if_sensitive(what) : NULL;
     if (failed) {
-        const uint8_t *end = memchr(reply.ptr, only_name != NULL ? ' ' : '\r', reply.len);
+        bool may_quote_secret = only_name != NULL || memmem(what.ptr, what.len, " ***", 4) != NULL;
+        const uint8_t *end = memchr(reply.ptr, may_quote_secret ? ' ' : '\r', reply.len);
         buf_append_str(&line, " error=");
         put_arg(&line, slice_of(reply.ptr + 1, end != NULL ? (size_t)(end - reply.ptr) - 1 : reply.len - 1));
     }

@@ -6,6 +6,7 @@
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/door.h"
 
+#include "utils/config.h"
 #include "utils/limits.h"
 
 /* Appends an argument in quotes. A long one is shortened, in the notation of Redis' SLOWLOG. */
@@ -35,6 +36,9 @@ static void put_arg(struct buf *b, slice_t s)
 /* An argument after KEY, or of a setting that is not public, is hidden even in a malformed command. */
 bool call_arg_is_secret(const struct call *c, uint32_t i)
 {
+    if (c->cmd->flags & CMD_ADMIN && config_may_hold_secret(c->argv[i])) {
+        return true;
+    }
     if (i < 2 || c->cmd->flags & (CMD_NO_AUTH | CMD_SECRETS)) {
         return i >= (c->cmd->flags & CMD_NO_AUTH ? 1 : 2);
     }
