@@ -33,7 +33,6 @@ def credit(client: Redis, message: dict[str, Any]) -> None:
 
     # The effects commit together with the acknowledgement, and a message can be acknowledged only once.
     with client.pipeline(transaction=True) as transaction:
-        # This comes first, so that a transaction that WORK_CEILING stops halfway is not repeated.
         transaction.execute_command("QUEUE.ACK", PAYMENTS, "GROUP", CONSUMER_GROUP, receipt)
         transaction.hincrby(BALANCES, account, int(cents))
         transaction.execute_command("QUEUE.PUBLISH", CONFIRMATIONS, message["id"], "KEY", account)

@@ -55,7 +55,7 @@ const struct cli_command CLI_COMMANDS[] = {
     {"session create", cmd_session_create, "", 0, 0, false, "ttl name", "Creates a session and prints its ID.", "synaxis session create --ttl 30s"},
     {"session keepalive", cmd_session_keepalive, "SESSION", 1, 1, false, "", "Renews a session.", "synaxis session keepalive 42"},
     {"session end", cmd_session_end, "SESSION", 1, 1, false, "", "Ends a session and releases all of its locks.", "synaxis session end 42"},
-    {"session list", cmd_session_list, "", 0, 0, false, "", "Lists the sessions.", "synaxis session list"},
+    {"session list", cmd_session_list, "", 0, 0, false, "after", "Lists the sessions, or with --after one page of those with a higher ID.", "synaxis session list"},
     {"queue create", cmd_queue_create, "TOPIC", 1, 1, false, "partitions ordered spread colocate " TOPIC_SETTINGS, "Creates a topic. It also succeeds if the topic exists with the same settings.",
      "synaxis queue create orders --partitions 6 --max-deliver 5 --visibility 30s\nsynaxis queue create audit --retention 1073741824"},
     {"queue alter", cmd_queue_alter, "TOPIC", 1, 1, false, TOPIC_SETTINGS, "Changes the given settings of a topic.",

@@ -74,7 +74,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"consumer", 0, OPT_TEXT, AT(consumer), 0, 0, "NAME", "name of this consumer in its group (default: this process)"},
     {"shared", 0, OPT_FLAG, AT(shared), 0, 0, NULL, "use a shared consumer group, in which any idle consumer gets the next message"},
     {"count", 0, OPT_NUMBER, AT(count), 1, UINT32_MAX, "N", "at most this many messages, keys or events"},
-    {"after", 0, OPT_TEXT, AT(after), 0, 0, "CURSOR", "continue after the dead letter with this cursor"},
+    {"after", 0, OPT_TEXT, AT(after), 0, 0, "CURSOR", "continue after the dead letter with this cursor, or the session with this ID"},
     {"block", 0, OPT_DURATION, AT(block_ms), 0, 86400000, "TIME", "exit if no message arrives for this long (default: run until interrupted)"},
     {"concurrency", 'c', OPT_NUMBER, AT(concurrency), 1, 256, "N", "commands that run at the same time (default 1)"},
     {"time-limit", 0, OPT_DURATION, AT(time_limit_ms), 1, INT64_MAX, "TIME", "terminate a command after this long, as a failed delivery (default: no limit)"},

@@ -23,5 +23,7 @@ int cmd_session_end(struct cli *c)
 
 int cmd_session_list(struct cli *c)
 {
-    return cli_send_operands(c, "SESSION.LIST");
+    struct words w = WORDS("SESSION.LIST");
+    words_text_option(&w, "AFTER", c->opt.after);
+    return cli_request(c, &w, 0, cli_show);
 }

@@ -15,7 +15,7 @@ export interface FillOptions extends Abortable {
 }
 
 export interface SetOptions extends Omit<FillOptions, 'fallback'> {
-  /** The write is refused with LockLostError if this lock is lost, or if a later holder has written the key. */
+  /** The write is refused with LockLostError if this lock is lost, or has passed to a later holder. */
   fence?: Lock;
 }
 

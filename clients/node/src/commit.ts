@@ -56,7 +56,7 @@ export function withNamingAdvice(error: unknown, topic: string, commands: Argume
     `the topic '${tagged(topic)}' and the key '${tagged(key)}'. The server said: ${error.message}`, error.code);
 }
 
-/** Returns true if a commit has left writes without the acknowledgement. A redelivery would repeat them. */
+/** Returns true if a commit has left writes without the acknowledgement, as it can at cluster version 12. */
 export function stoppedHalfway(error: unknown): error is SynaxisError {
   return error instanceof SynaxisError && error.code === 'LIMIT' && error.message.includes('earlier writes remain');
 }

@@ -112,7 +112,7 @@ async def _allows_retries(worker: 'Worker') -> bool:
 
 
 def _stopped_halfway(failure: BaseException | None) -> bool:
-    """Returns True if a commit has left writes without the acknowledgement. A redelivery would repeat them."""
+    """Returns True if a commit has left writes without the acknowledgement, as it can at cluster version 12."""
     return isinstance(failure, Error) and failure.code == 'LIMIT' and 'earlier writes remain' in str(failure)
 
 

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// writeReport stands for real work. FENCE refuses its writes once a later holder has written the key.
+// writeReport stands for real work. FENCE refuses its writes once the lock has passed to a later holder.
 func writeReport(ctx context.Context, gateway Gateway, token int64, duration time.Duration) error {
 	for page, end := 1, time.Now().Add(duration); page == 1 || time.Now().Before(end); page++ {
 		if _, err := gateway.Do(ctx, "SET", "report:progress", page, "FENCE", "report", token); err != nil {

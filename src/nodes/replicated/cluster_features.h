@@ -161,8 +161,8 @@ enum {
     FEATURE_FENCE_CHECKS_LOCK = 13,  /* SET with FENCE checks the lock itself if the key's Raft group has it. */
     FEATURE_ORDERED_WRITES = 13,     /* A library's write is refused after a later write of the same client. */
     FEATURE_COMMAND_WORK_LIMIT = 13, /* The work limit fails one command of a transaction, and the others run. */
-    FEATURE_SESSION_PAGES = 13,      /* SESSION.LIST has the option AFTER. */
     FEATURE_FITTING_MEMORY = 13,     /* QUEUE_MEMORY and LOCK_MEMORY have defaults that fit beside the keys. */
+    FEATURE_WHOLE_LISTINGS = 13,     /* Too long a LOCK.WAITGRAPH or SESSION.LIST fails, and the latter has AFTER. */
     CLUSTER_VERSION_NEWEST = 13,
 };
 

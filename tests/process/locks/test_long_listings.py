@@ -1,7 +1,10 @@
 """A listing of waiters or sessions is complete, or else fails."""
 import contextlib
+import json
+import subprocess
+import urllib.request
 
-from harness import CALM, Cluster, acquire, as_map, expect_error, needs_one_program, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, acquire, as_map, expect_error, needs_one_program, wait_for, wait_raised
 from resp import encode
 from traits import traits
 
@@ -43,7 +46,7 @@ def test_a_wait_graph_omits_no_edge():
 
 
 def test_a_long_list_of_sessions_comes_in_pages():
-    with one_node() as (_, client):
+    with one_node() as (node, client):
         def create(count):
             client.send(encode('SESSION.CREATE', 'TTL', 3600000) * count)
             return [int(client.read()) for _ in range(count)]
@@ -58,3 +61,8 @@ def test_a_long_list_of_sessions_comes_in_pages():
         assert listed('AFTER', 0) == sorted(sessions)
         assert listed('AFTER', max(sessions)) == sorted(later) and listed('AFTER', max(later)) == []
         expect_error('ERR', client.cmd, 'SESSION.LIST', 'AFTER')
+        with urllib.request.urlopen(f'http://{node.host}:{node.http}/sessions?after={max(sessions)}') as response:
+            assert [int(row['session']) for row in json.load(response)['sessions']] == sorted(later)
+        shown = subprocess.check_output([BINARY, 'session', 'list', '--json', '--after', str(max(sessions)),
+                                         '--nodes', f'{node.host}:{node.resp}'])
+        assert [int(row['session']) for row in json.loads(shown)] == sorted(later)

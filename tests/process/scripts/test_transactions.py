@@ -188,15 +188,29 @@ def test_a_transaction_with_too_many_replies_runs_to_its_end_and_pops_nothing_un
         retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
         value = 'x' * 1000000
         for command in (('SET', '{a}s', value), ('RPUSH', '{a}l', value), ('SADD', '{a}e', value), ('ZADD', '{a}z', 1, value),
-                        ('HSET', '{a}h', 'f', value)):
+                        ('XADD', '{a}x', '*', 'f', value[:400000]), ('XGROUP', 'CREATE', '{a}x', 'g', 0)):
             client.cmd(*command)
         takes = [('GETDEL', '{a}s'), ('GETSET', '{a}s', ''), ('LPOP', '{a}l'), ('SPOP', '{a}e'), ('ZPOPMIN', '{a}z'),
-                 ('LMPOP', 1, '{a}l', 'LEFT'), ('BLPOP', '{a}l', 1)]
-        got = together(client, ('INCR', '{a}n'), *[('GET', '{a}s')] * 40, *takes, ('INCR', '{a}n'))
+                 ('LMPOP', 1, '{a}l', 'LEFT'), ('BLPOP', '{a}l', 1), ('EVAL', "return redis.call('LPOP', KEYS[1])", 1, '{a}l'),
+                 ('XREADGROUP', 'GROUP', 'g', 'c', 'NOACK', 'STREAMS', '{a}x', '>')]
+        reads = [('GET', '{a}s')] * 40 + [('GETRANGE', '{a}s', 0, 99999)] * 10
+        got = together(client, ('INCR', '{a}n'), *reads, *takes, ('INCR', '{a}n'))
         assert got[1] == value and got[-1] == 2
-        refused = [isinstance(reply, RespError) and reply.word == 'LIMIT' for reply in got[-1 - len(takes):-1]]
+        refused = [isinstance(reply, RespError) for reply in got[-1 - len(takes):-1]]
         assert all(refused), [str(reply)[:80] for reply in got[-1 - len(takes):]]
         assert client.cmd('EXISTS', '{a}l', '{a}e', '{a}z') == 3 and client.cmd('GET', '{a}s') == value
+        assert client.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', '{a}x', '>')
+
+
+def test_a_script_that_exhausts_the_memory_leaves_room_for_later_commands():
+    needs_one_program('earlier releases skip the remaining commands', since=13)
+    with Cluster(1, env={'SCRIPT_MEMORY': '16mb'}) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
+        hog = "while true do redis.call('INCR', KEYS[1]) end"
+        credit = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
+        got = together(client, ('INCR', '{a}n'), ('EVAL', hog, 1, '{a}' + 'k' * 1000), ('EVAL', credit, 2, '{a}n', '{a}m'))
+        assert 'SCRIPT_MEMORY' in got[1].text and got[2] == 1, got
 
 
 def test_a_long_bitmap_needs_its_room_once():

@@ -115,7 +115,7 @@ static void handle_session_list(struct call *c)
         ask(c, 0, &q);
     } else if (c->argc != 3 || !slice_ieq(c->argv[1], "AFTER")) {
         call_error(c, "ERR", "syntax error: SESSION.LIST [AFTER session]");
-    } else if (arg_u64(c, c->argv[2], "AFTER", 0, UINT64_MAX - 1, &q.cursor) && arg_needs_version(c, "AFTER", FEATURE_SESSION_PAGES)) {
+    } else if (arg_u64(c, c->argv[2], "AFTER", 0, UINT64_MAX - 1, &q.cursor) && arg_needs_version(c, "AFTER", FEATURE_WHOLE_LISTINGS)) {
         q.cursor++;
         ask(c, 0, &q);
     }
@@ -143,7 +143,7 @@ static void handle_lock_unwatch(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"LOCK.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "Returns 1 if no newer token has been granted for the resource, even if this token's lock has expired. Otherwise returns 0 and the newest token.", "resource token",
+    {"LOCK.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "Returns 1 if this token holds the lock, or is its newest one although the lock has expired. Otherwise returns 0 and the newest token.", "resource token",
      "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_check_command, TRAIT_SCRIPTS_ONLY},
     {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_check_command, TRAIT_SCRIPTS_ONLY},
     {"LOCK.VERIFY", -5, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_verify, "lock",

@@ -218,6 +218,8 @@ static const struct http_field LOCKS_PARAMETERS[] = {
     {"count", .option = "COUNT"},
     {0}};
 
+static const struct http_field SESSIONS_PARAMETERS[] = {{"after", .option = "AFTER"}, {0}};
+
 static void view_dot(struct http_answer *a, slice_t reply)
 {
     a->type = "text/vnd.graphviz; charset=utf-8";
@@ -281,6 +283,7 @@ static const struct route ROUTES[] = {
      .view = {.member = "session", .status = 201}},
     {"/session/", METHOD_PUT, .command = "SESSION.KEEPALIVE", .view = {.member = "ttl_ms"}},
     {"/session/", METHOD_DELETE, .command = "SESSION.END", .view = {.constant = "{\"ended\":true}"}},
-    {"/sessions", METHOD_GET, .command = "SESSION.LIST", .view = {.member = "sessions", .id_keys = ID_KEYS}},
+    {"/sessions", METHOD_GET, .command = "SESSION.LIST", .fields = SESSIONS_PARAMETERS,
+     .view = {.member = "sessions", .id_keys = ID_KEYS}},
 };
 const struct route_table http_lock_routes = ROUTE_TABLE(ROUTES);

@@ -317,7 +317,7 @@ static void query_waitgraph(const struct lock_sm *sm, uint64_t now, bool dot, ui
         n += put_edges(awaited[i], now, dot, LIMIT_WAITGRAPH_EDGES + 1 - n, &edges);
     }
     free((void *)awaited);
-    if (n > LIMIT_WAITGRAPH_EDGES) {
+    if (n > LIMIT_WAITGRAPH_EDGES && sm->cluster_version >= FEATURE_WHOLE_LISTINGS) {
         resp_error(b, "LIMIT", "the graph has more than %d edges in Raft group %u: LOCK.LIST counts the waiters of each lock, and LOCK.INFO shows them",
                    LIMIT_WAITGRAPH_EDGES, sm->opt.group);
     } else if (dot) {
@@ -343,8 +343,8 @@ static void query_sessions(const struct lock_sm *sm, uint64_t now, const struct 
         if (s->id < q->cursor) {
             continue;
         }
-        if (n == max && q->cursor == 0) {
-            resp_error(b, "LIMIT", "there are more than %u sessions: list them in pages, beginning with SESSION.LIST AFTER 0", max);
+        if (n == max && q->cursor == 0 && sm->cluster_version >= FEATURE_WHOLE_LISTINGS) {
+            resp_error(b, "LIMIT", "there are more than %u sessions: list them in pages, beginning with AFTER 0", max);
             buf_fini(&rows);
             return;
         }

@@ -26,6 +26,7 @@ enum {
     RESULT_HEAD_BYTES = 1 + sizeof(uint32_t), /* the status, and the length of the body */
     SERVICE_OP_WORK = 3000,                   /* about the cost of an operation on a lock or a queue */
     SERVICE_OP_BYTES = 128,                   /* about the memory that it keeps, besides its arguments */
+    SHARED_EXTRA_BYTES = 8 << 20, /* the memory that a transaction's commands share once it has reached its limit */
 };
 
 const struct version_limits *command_limits(const struct command_context *c)
@@ -304,9 +305,9 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
 }
 
 /* Lets the next command of a transaction that cannot be undone start afresh, whatever the earlier ones have used. It
- * gets at least an equal share of the ceiling, and the work to store its arguments. A command that has begun to change
- * a collection may overspend, so the sum of these grants is limited too. */
-static void guarantee_work(struct execution *x, const struct step *s, uint32_t steps)
+ * gets at least an equal share of the ceiling, and of some further memory, besides what its arguments need. A command
+ * that has begun to change a collection may overspend, so the sum of the granted work is limited too. */
+static void guarantee_share(struct execution *x, const struct step *s, uint32_t steps)
 {
     struct unit_state *u = &x->current;
     int64_t ceiling = ceiling_of(x->env.engine).work, share = ceiling / steps + (int64_t)s->bytes.len / 4;
@@ -314,6 +315,11 @@ static void guarantee_work(struct execution *x, const struct step *s, uint32_t s
         u->granted_work += (uint64_t)(share - u->work_left);
         u->work_left = share;
     }
+    uint64_t room = SHARED_EXTRA_BYTES / steps + s->bytes.len;
+    if (u->held_bytes + room > request_memory_limit(x)) {
+        u->held_bytes -= room < u->held_bytes ? room : u->held_bytes;
+    }
+    u->replies_overflowed |= u->exhausted == EXHAUSTED_REPLY;
     u->exhausted = EXHAUSTED_NOTHING;
     u->lacks_memory = false;
 }
@@ -471,7 +477,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         enum command_stop stop = STOP_NONE;
         u->replied_bytes = body - start;
         if (runs_every_command && u->changed && !u->reversible) {
-            guarantee_work(x, s, steps.count);
+            guarantee_share(x, s, steps.count);
         }
         if (s->kind == STEP_SERVICE_OP) {
             run_service_op(x, s, true, out);

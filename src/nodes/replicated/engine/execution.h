@@ -78,6 +78,7 @@ struct unit_state {
     uint64_t version;            /* the version that the key of a UNIT_LINE had */
     uint64_t held_bytes;         /* its temporary data that outlives a command (request_memory.h) */
     bool lacks_memory;           /* it is ending because its temporary data has reached the limit */
+    bool replies_overflowed;     /* its transaction goes on although a reply did not fit */
     size_t replied_bytes;        /* the size of the replies to the transaction's earlier steps */
     uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
     uint32_t cleaning; /* in version 11, a bit for the database whose allowance for clean-ups its script uses */

@@ -40,7 +40,8 @@ static size_t unit_reply_limit(const struct execution *x)
 size_t command_reply_limit(const struct command_context *c)
 {
     const struct execution *x = c->run;
-    if (c->in_script) {
+    /* A script's calls normally have the whole limit, but it must not pop what the remaining room cannot hold. */
+    if (c->in_script && !x->current.replies_overflowed) {
         return x->env.limits->runs_to_end ? unit_reply_limit(x) : LONG_REPLY_BYTES_MAX;
     }
     size_t limit = unit_reply_limit(x), replied = x->current.replied_bytes;

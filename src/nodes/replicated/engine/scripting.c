@@ -395,8 +395,8 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     struct execution *x = c->run;
     /* The transaction's other commands keep the work that they need to store their own arguments, unless they
      * are granted it one by one. */
-    int64_t reserve = x->current.granted_work == 0 ? (int64_t)x->current.unit->steps.len / 4 : 0,
-            budget = x->current.work_left - reserve;
+    bool has_shares = c->nested && x->env.version >= FEATURE_COMMAND_WORK_LIMIT;
+    int64_t reserve = has_shares ? 0 : (int64_t)x->current.unit->steps.len / 4, budget = x->current.work_left - reserve;
     if (!in_entry(x) && !x->is_dry_run && budget > TENTATIVE_WORK) {
         budget = TENTATIVE_WORK;
     }
@@ -505,7 +505,7 @@ bool eval_run_script(struct command_context *c, struct stored_script *s)
         on_abort(c, &call, aborted);
     }
     report_script_end(c, s);
-    /* A transaction must not go on to write after its script has been refused. */
+    /* A transaction that has changed nothing yet is refused together with its script. */
     if ((v.last_limit == EXHAUSTED_MEMORY || v.last_limit == EXHAUSTED_REPLY) && c->reply->ptr[c->reply_start] == '-' &&
         command_limits(c)->runs_to_end) {
         c->run->current.exhausted = v.last_limit;

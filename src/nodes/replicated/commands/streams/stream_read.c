@@ -142,6 +142,11 @@ static bool new_entries_fit(struct command_context *c, const struct source *from
     if (most != UINT64_MAX) {
         needs->whole_reply_bytes += stream_size_from(from->group->part, position_next_unread(from->group), n, 2 * most);
     }
+    /* Both estimates may be too low, and a transaction that is short of room would drop the claimed entries. */
+    if (u->replies_overflowed && n > 0) {
+        c->stop = STOP_REPLY;
+        return false;
+    }
     return command_reply_fits(c, needs->whole_reply_bytes > most ? needs->whole_reply_bytes : needs->reply_bytes) &&
            stream_group_has_room(c, &from->s, from->group, o->consumer, n * each);
 }
