@@ -5,7 +5,7 @@ import shutil
 
 from harness import Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
-from support.backups import consume_all, files_of, fill, flip, rescue, tool, tool
+from support.backups import consume_all, files_of, fill, flip, rescue, tool
 from support.compat_data import data_sets, open_stored, speaker, tags_of
 from support.layouts import fill as fill_services, typed
 from traits import traits

@@ -53,13 +53,13 @@ def test_the_first_node_evicts_nothing_while_it_holds_every_group():
         restore(backup_of(old), new)
         first = new.nodes[0]
         first.start()
-        new.wait_ready([first])
+        wait_for('a leader', lambda: 'once more replicas have joined' in str(first.request('GET', '/health')))
         say = speaker(first)
-        for i in range(50):
-            say('SET', f'small{i}', i)
-        assert say('DBSIZE') == KEYS + 50
+        assert say('DBSIZE') == KEYS
         for node in new.nodes[1:]:
             node.start()
+        for i in range(50):
+            say('SET', f'small{i}', i)
         wait_spread(new)
         assert say('DBSIZE') == KEYS + 50
         fill_cache(first, 'more')

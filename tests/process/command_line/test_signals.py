@@ -188,7 +188,8 @@ def test_only_a_request_to_stop_ends_the_descendants() -> None:
              ([], signal.SIGUSR1, False), ([], signal.SIGWINCH, False), (['env', '--ignore-signal=HUP'], signal.SIGHUP, False)]
     with Cluster(1) as cluster:
         for before, number, ends in cases:
-            with session([*before, *lock_run('--release-with-command'), 'env', '--default-signal', 'sh', '-c', script], environment(cluster), cluster.base, False) as run:
+            command = [*before, *lock_run('--release-with-command'), 'env', '--default-signal', 'sh', '-c', script]
+            with session(command, environment(cluster), cluster.base, False) as run:
                 daemon = int(run.expect(r'daemon (\d+)\n'))
                 to_process(run, number)
                 assert run.child.wait(30 * SLOW) == 0

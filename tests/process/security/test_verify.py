@@ -15,7 +15,8 @@ NO_QUORUM, NOT_ACQUIRED, LOCK_LOST, NO_KEY = 3, 4, 5, 6
 
 def command(nodes, group, verb, *words):
     addresses = ','.join(f'127.0.0.1:{node.resp}' for node in nodes)
-    return [BINARY, group, verb, '--nodes', addresses, '--timeout', f'{int(20 * SLOW)}s', *map(str, words)]
+    patience = [] if '--timeout' in words else ['--timeout', f'{int(20 * SLOW)}s']
+    return [BINARY, group, verb, '--nodes', addresses, *patience, *map(str, words)]
 
 
 def synaxis(nodes, *words):
@@ -126,3 +127,13 @@ def test_lock_run_sees_through_invented_renewals():
                 assert 'is lost' in run.stderr.read()
             finally:
                 run.kill()
+
+
+def test_a_verified_run_waits_for_its_owner_unless_it_is_nested():
+    needs_one_program('it re-enters the lock')
+    with Cluster(4, pbft=True, env=CALM) as cluster:
+        wait_raised(cluster)
+        run = 'lock', 'run', 'job', '--verify', '--owner', 'ann', '--wait', 0
+        inner = command(cluster.all, *run, '--', 'true')
+        assert synaxis(cluster.all, *run, '--', *inner).returncode == 0
+        assert synaxis(cluster.all, *run, '--', 'env', '-u', 'SYNAXIS_HELD_LOCKS', *inner).returncode == 4
