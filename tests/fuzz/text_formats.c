@@ -385,7 +385,8 @@ static void check_backup_directory(slice_t input)
         syn_assert(mkdtemp(path) != NULL);
         syn_assert(backup_directory_open(&d, path, cluster_id));
         write_file(path, name, input);
-        syn_assert(backup_directory_prune(&d, 1));
+        bool has_id = strcmp(d.ending, ".backup") != 0;
+        syn_assert(backup_directory_prune(&d, 1) == has_id && (has_id || d.deleted == 0));
         syn_assert(d.deleted == 0 || (fnmatch("synaxis-*T*Z*.backup", name, 0) == 0 &&
                                       memmem(input.ptr, input.len, BACKUP_MAGIC, strlen(BACKUP_MAGIC)) != NULL));
         remove_directory(path);
