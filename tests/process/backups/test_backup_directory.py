@@ -191,7 +191,6 @@ def wait_identity(cluster):
     def agree():
         ids = {backup_settings(node)['cluster_id'] for node in cluster.nodes}
         return len(ids) == 1 and ids != {''}
-    cluster.wait_ready()
     wait_for('the identity', agree, 60)
 
 
