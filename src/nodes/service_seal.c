@@ -13,8 +13,9 @@
 #include "nodes/lock_manager/machine/lock_switch.h"
 #include "nodes/service_calls.h"
 
-/* Returns true for a step that reads the replicated settings or copies them between groups, and for a report about an
- * element that was popped earlier. A change of the settings would not reach the standby. */
+/* Returns true for a step that reads the replicated settings or copies them between groups, and for a report that ends
+ * the handover of a popped element. Renewals would let a stalled client hold up the switch. A change of the settings
+ * would not reach the standby. */
 static bool step_passes(const struct step *s)
 {
     if (s->kind == STEP_COMMAND && slice_eq(s->few[0], SLICE_LIT(CEILING_RULES_NAME))) {
@@ -23,7 +24,9 @@ static bool step_passes(const struct step *s)
     if (s->kind == STEP_COMMAND) {
         return slice_eq(s->few[0], SLICE_LIT("EVICTION.COPY"));
     }
-    return s->kind == STEP_HANDOVER && s->bytes.len > 0 && s->bytes.ptr[0] != HANDOVER_POP;
+    return s->kind == STEP_HANDOVER && s->bytes.len > 0 &&
+           (s->bytes.ptr[0] == HANDOVER_CONFIRM || s->bytes.ptr[0] == HANDOVER_RETURN ||
+            s->bytes.ptr[0] == HANDOVER_EXPIRE);
 }
 
 static bool batch_passes(const struct node_group *g, slice_t payload)

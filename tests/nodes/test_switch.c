@@ -165,6 +165,22 @@ static void nothing_expires_and_no_pop_is_repeated(void **state)
     four_stop(f);
 }
 
+static void a_stalled_client_does_not_hold_up_the_seal(void **state)
+{
+    (void)state;
+    start(false);
+    four_ask(f, follower, 0, "RPUSH list job");
+    four_stall_client(f, follower, 2, true);
+    four_send(f, follower, 2, "BLPOP list 0");
+    four_run(f, 2000);
+    four_ask(f, other, ADMIN, "CLUSTER.SWITCH BEGIN");
+    await_seal();
+    assert_true(four_node_has_closed(f, follower, 2));
+    abandon();
+    assert_has(four_ask(f, other, 0, "LLEN list"), ":1");
+    four_stop(f);
+}
+
 /* --- Random faults */
 
 struct client {
@@ -256,6 +272,7 @@ int main(void)
         cmocka_unit_test(a_node_that_is_cut_off_serves_nothing),
         cmocka_unit_test(the_seal_waits_for_unflushed_writes),
         cmocka_unit_test(nothing_expires_and_no_pop_is_repeated),
+        cmocka_unit_test(a_stalled_client_does_not_hold_up_the_seal),
         cmocka_unit_test(nothing_is_acknowledged_after_the_seal),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

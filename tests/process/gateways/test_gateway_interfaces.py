@@ -129,7 +129,7 @@ def test_every_route_works_or_says_where_to_go() -> None:
 def test_the_command_line_works_or_says_where_to_go() -> None:
     shown = {'status': '1 of 1 nodes up', 'cluster upgrade': 'version', 'lock acquire report --ttl 10m': '', 'lock list': 'report',
              'lock run other -- echo held': 'held', 'queue publish mail hello': '', 'queue list': 'mail', 'cache set price 42': '',
-             'cache get price': '42', 'cache keys': 'price', 'user list': 'default', 'export keys.rdb': '1 copied'}
+             'cache get price': '42', 'cache keys': 'price', 'user list': 'default', 'export keys.rdb --partial': '1 copied'}
     refused = ['lock watch report', 'cache state price', 'backup all', 'backup --follow archive', 'switch']
     with behind_gateways(members=1) as (cluster, gateway):
         for line in [*shown, *refused]:

@@ -1,6 +1,6 @@
 """The results of PUBLISH and NUMSUB in scripts and transactions, and the order of a publisher's reply and its own messages."""
 from harness import NO_ELECTIONS, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
-from resp import Client
+from resp import Client, encode
 from streams_compare import Redis
 from support.gateways import behind_gateways
 from support.pubsub_help import subscribe, transaction
@@ -149,3 +149,22 @@ def test_a_publisher_gets_its_reply_before_its_own_message():
                 for command in [('PUBLISH', channel, 'm'), ('EVAL', COMPUTED, 0, node.name)] * 20:
                     assert client.cmd(*command) == 1 and client.pushes == [], command
                     assert client.read_push(30) == ['message', channel, 'm']
+
+
+@traits(tier='extended')
+def test_scripts_count_exactly_again_after_an_overflow():
+    needs_one_program('scripts count all channels from cluster version 13 on', since=13)
+    script = "redis.call('INCR', 'sent') return redis.call('PUBLISH', 'user:' .. ARGV[1], 'm')"
+    with Cluster(1, env={'GROUPS': '64'}) as cluster, cluster.nodes[0].client() as client, cluster.nodes[0].client() as listener:
+        def for_channels(command, count):
+            for first in range(0, count, 1000):
+                listener.send(encode(command, *[f'user:{i}' for i in range(first, first + 1000)]))
+                for _ in range(1000):
+                    listener.read()
+
+        wait_raised(cluster)
+        for_channels('SUBSCRIBE', 40000)  # Each of 64 groups has room for about 37,000.
+        assert retry(client.cmd, 'EVAL', script, 0, 'nobody') == 1
+        for_channels('UNSUBSCRIBE', 30000)
+        wait_for('an exact count', lambda: client.cmd('EVAL', script, 0, 'nobody') == 0)
+        assert client.cmd('EVAL', script, 0, 39999) == 1

@@ -29,6 +29,7 @@ struct unit_upload {
 /* How far this node has brought a group's subscriber counts (subscriber_updates.h). */
 struct subscriber_updates {
     uint64_t term;       /* the term for which the other members hold, plus 1 */
+    uint64_t began_ms;   /* when `counts` was filled */
     bool clears;         /* The next update must remove the earlier counts. */
     struct buf counts;   /* the counts of the whole cluster, until they have all been proposed */
     size_t counts_at;    /* the offset of the first that has not been proposed */

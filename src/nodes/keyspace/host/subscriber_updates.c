@@ -7,8 +7,9 @@
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/engine/receiver_counts.h"
+#include "nodes/state_machine/request_origin.h"
 
-enum { ENTRY_BYTES = 256 * 1024 };
+enum { ENTRY_BYTES = 256 * 1024, REFILL_PAUSE_MS = 1000 };
 
 /* Proposes the items of `changes` from the offset *at on, and advances that. Returns false if some remain. */
 static bool propose_changes(struct node *n, struct node_group *g, slice_t changes, size_t *at, bool *clears)
@@ -38,7 +39,7 @@ static void restart(struct node *n, const struct node_group *g, struct subscribe
     bool is_first = u->term != g->term + 1;
     buf_fini(&u->counts);
     *u = (struct subscriber_updates){
-        .term = g->term + 1, .journal_at = all->journal_start + all->journal.len, .gaps = gaps};
+        .term = g->term + 1, .began_ms = n->now_ms, .journal_at = all->journal_start + all->journal.len, .gaps = gaps};
     subscriptions_put_counts(n, SIZE_MAX, &u->counts);
     peer_subscriptions_put_counts(n, SIZE_MAX, &u->counts);
     if (gaps != 0) {
@@ -50,6 +51,16 @@ static void restart(struct node *n, const struct node_group *g, struct subscribe
                 engine_machine(g)->subscribers.by_id.count > 0;
 }
 
+/* Returns true if this node's view has overflowed earlier, and may now hold all channels. */
+static bool needs_refill(const struct node *n, const struct node_group *g, const struct subscriber_updates *u)
+{
+    uint32_t bft_members = consensus_is_bft(n->opt.protocol) ? n->opt.n_members : 0;
+    uint8_t view = bft_members > 0 ? origin_slot(n->origin) % SUBSCRIBER_VIEWS : 0;
+    return !(u->gaps & GAP_IN_CHANNELS) && n->now_ms >= u->began_ms + REFILL_PAUSE_MS &&
+           subscriber_table_has_room_again(&engine_machine(g)->subscribers, view,
+                                           subscriber_view_bytes_max(n->opt.groups, bft_members));
+}
+
 bool subscriber_updates_propose(struct node *n, struct node_group *g)
 {
     if (cluster_version_of(n, g) < FEATURE_EXACT_SUBSCRIBERS) {
@@ -58,7 +69,7 @@ bool subscriber_updates_propose(struct node *n, struct node_group *g)
     const struct subscriptions *all = n->doors->subscriptions;
     struct subscriber_updates *u = &engine_group(n, g->id)->subscriber_updates;
     uint8_t gaps = peer_subscriptions_gaps(n);
-    if (u->term != g->term + 1 || u->journal_at < all->journal_start || u->gaps != gaps) {
+    if (u->term != g->term + 1 || u->journal_at < all->journal_start || u->gaps != gaps || needs_refill(n, g, u)) {
         restart(n, g, u, gaps);
     }
     if (!propose_changes(n, g, buf_slice(&u->counts), &u->counts_at, &u->clears)) {

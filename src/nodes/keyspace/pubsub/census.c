@@ -523,6 +523,7 @@ struct cache_join *census_count_receivers(struct call *c, enum subscription_kind
     bool has_reports = !c->n->opt.is_gateway && peer_subscriptions_gaps(c->n) == 0;
     if (c->transaction != NULL && (has_reports || c->conn->kind == DOOR_HTTP)) {
         p->receivers += peer_subscriptions_count(c->n, kind, channel, kind == SUBSCRIPTION_CHANNEL);
+        p->receivers += c->n->opt.is_gateway && p->receivers == 0; /* Others may have subscribers. */
     } else if (c->n->n_peers > 0 || !list_empty(&c->n->gateways.all)) {
         join_census(c->n, p, kind, channel);
     }

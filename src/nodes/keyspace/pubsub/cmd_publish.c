@@ -82,7 +82,8 @@ static void handle_publish(struct call *c)
     e.any_group = true;
     subscriptions_note_publisher(c);
     struct buf script_info = {0};
-    bool counts_as_script = c->transaction != NULL && c->n->opt.is_gateway && c->conn->kind == DOOR_HTTP;
+    bool counts_as_script = c->transaction != NULL && c->n->opt.is_gateway && c->conn->kind == DOOR_HTTP &&
+                            c->n->cluster_version >= FEATURE_EXACT_SUBSCRIBERS;
     if (counts_as_script) {
         scripts_put_caller(c, true, &script_info);
         c->transaction->unit_flags |= UNIT_SCRIPTS;

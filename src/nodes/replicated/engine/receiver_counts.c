@@ -8,8 +8,7 @@
 #include "nodes/state_machine/request_origin.h"
 #include "utils/glob.h"
 
-/* All groups and views share TABLES_BYTES_MAX in equal parts. */
-enum { UPDATE_HEAD_BYTES = 2 * sizeof(uint64_t) + 1, TABLES_BYTES_MAX = 256 * 1024 * 1024 };
+enum { UPDATE_HEAD_BYTES = 2 * sizeof(uint64_t) + 1 };
 
 void subscriber_update_put(struct buf *payload, bool clears, slice_t changes)
 {
@@ -34,13 +33,12 @@ void subscriber_update_apply(struct execution *x)
 {
     struct engine_machine *m = writer_of(x)->engine;
     slice_t op = entry_of(x)->op;
-    uint32_t views = x->env.cluster.bft_members > 0 ? x->env.cluster.bft_members : 1;
     if (op.ptr[UPDATE_HEAD_BYTES - 1] != 0) {
         subscriber_table_clear(&m->subscribers, view_of(x));
     }
     subscriber_table_update(&m->subscribers, view_of(x),
                             slice_of(op.ptr + UPDATE_HEAD_BYTES, op.len - UPDATE_HEAD_BYTES),
-                            TABLES_BYTES_MAX / x->env.cluster.groups / views);
+                            subscriber_view_bytes_max(x->env.cluster.groups, x->env.cluster.bft_members));
     m->digest = hash_u64(m->digest ^ hash_u64(entry_of(x)->index) ^ m->subscribers.hash);
 }
 

@@ -126,6 +126,11 @@ void subscriber_table_update(struct subscriber_table *t, uint8_t view, slice_t c
     }
 }
 
+bool subscriber_table_has_room_again(const struct subscriber_table *t, uint8_t view, uint64_t max_bytes)
+{
+    return t->bytes[view] > 0 && t->bytes[view] < max_bytes / 2 && find(t, view, SUBSCRIBERS_LACK_CHANNELS) != NULL;
+}
+
 uint64_t subscriber_table_count(const struct subscriber_table *t, uint8_t view, enum subscription_kind kind,
                                 slice_t channel, bool patterns, int64_t *work_left)
 {

@@ -10,7 +10,7 @@
 #include "nodes/state_machine/snapshot_writer.h"
 #include "utils/name_index.h"
 
-enum { SUBSCRIBER_RECORD_KIND = 25, SUBSCRIBER_VIEWS = 16 };
+enum { SUBSCRIBER_RECORD_KIND = 25, SUBSCRIBER_VIEWS = 16, SUBSCRIBER_TABLES_BYTES_MAX = 256 * 1024 * 1024 };
 
 /* A count with one of these IDs marks a view that lacks some patterns, or some channels too. */
 enum { SUBSCRIBERS_LACK_PATTERNS = 1, SUBSCRIBERS_LACK_CHANNELS = 2 };
@@ -35,6 +35,15 @@ void subscriber_table_clear(struct subscriber_table *t, uint8_t view);
 /* Adds a list of struct subscriber_count to a view. Each count is a signed change. A name that would take the view
  * beyond max_bytes is left out, and the view is marked as incomplete. */
 void subscriber_table_update(struct subscriber_table *t, uint8_t view, slice_t changes, uint64_t max_bytes);
+
+/* Returns true if a view lacks channels, although it now uses less than half of max_bytes. */
+bool subscriber_table_has_room_again(const struct subscriber_table *t, uint8_t view, uint64_t max_bytes);
+
+/* Returns the memory that one view may use. All groups and views share a fixed amount in equal parts. */
+static inline uint64_t subscriber_view_bytes_max(uint32_t groups, uint32_t bft_members)
+{
+    return SUBSCRIBER_TABLES_BYTES_MAX / groups / (bft_members > 0 ? bft_members : 1);
+}
 
 /* Returns the number of a channel's subscribers, with or without those by pattern. An incomplete view returns at least
  * 1. The work of matching is subtracted from *work_left, and matching stops once that is negative. */
