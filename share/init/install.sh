@@ -67,8 +67,7 @@ checksum() {
 is_edited() {
     case $1 in
     *.conf) has_block "$1" || return 1 ;;
-    *.env) [ -e "$etc/$1" ] || return 1 ;;
-    *) [ -e "$etc/$1" ] && [ -e $etc/installed ] || return 1 ;;
+    *) [ -e "$etc/$1" ] || return 1 ;;
     esac
     sum=$(own_part "$1" | checksum "$1")
     if [ -e $etc/installed ]; then
@@ -79,8 +78,19 @@ is_edited() {
     fi
 }
 
+# Copies an installed file that is about to be replaced. It overwrites no earlier copy that differs.
+keep_copy() {
+    copy=$etc/$1.before-init number=1
+    while [ -e "$copy" ] && ! cmp -s "$etc/$1" "$copy"; do
+        number=$((number + 1))
+        copy=$etc/$1.before-init.$number
+    done
+    cp -p "$etc/$1" "$copy"
+    echo "$etc/$1 is replaced, and its previous version is kept as $copy"
+}
+
 put_settings() {
-    has_block "$1" || [ ! -e "$etc/$1" ] || cp -p "$etc/$1" "$etc/$1.before-init"
+    has_block "$1" || [ ! -e "$etc/$1" ] || keep_copy "$1" >/dev/null # It is usually the package's own file.
     text=$(merged "$1")
     printf '%s\n' "$text" | put "$1" 640 synaxis
 }
@@ -106,6 +116,8 @@ check_machine() {
         refuse "$etc/$conf was written by hand" "Move it away"
     fi
     for file in $files; do
+        # Without a record, a renewal or a new member looks like an edit, so these files are copied instead.
+        case $file in tls/* | machines) [ -e $etc/installed ] || continue ;; esac
         ! is_edited "$file" || refuse "$etc/$file differs from this folder's, and may have been edited by hand" \
             "Undo the edit (your own settings belong after the line END, or in nodes.conf)"
     done
@@ -117,12 +129,19 @@ check_machine() {
     fi
 }
 
-# The name may not have resolved where synaxis init ran.
+# Prints the addresses of this machine's name, without loopback. The arguments are options of getent.
+addresses() {
+    getent "$@" ahosts "$host" 2>/dev/null | grep -v -e '^127\.' -e '^::1 '
+}
+
+# The name may not have resolved where synaxis init ran. Debian's /etc/hosts maps it to 127.0.1.1, which hides DNS.
 check_address() {
-    addresses=$(getent ahosts "$host" 2>/dev/null) || return 0
-    if [ "$(merged "$conf" | sed -n 's/^NODE_HOST=//p' | tail -n 1)" = 0.0.0.0 ] && ! echo "$addresses" | grep -q '^[0-9.]* '; then
-        refuse "$host has only IPv6 addresses, and the node would listen on IPv4" \
-            "Run synaxis init where that name resolves, or put NODE_HOST=:: into nodes.conf"
+    found=$(addresses || addresses -s dns) || return 0
+    ! echo "$found" | grep -q '^[0-9.]* ' || return 0
+    if [ "$(merged "$conf" | sed -n 's/^NODE_HOST=//p' | tail -n 1)" = 0.0.0.0 ] ||
+        { [ $role = standby ] && merged standby.env | grep ^STANDBY_HTTP= | tail -n 1 | grep -qF =0.0.0.0:; }; then
+        refuse "$host has only IPv6 addresses, and this machine would listen on IPv4" \
+            "Put NODE_HOST=:: into nodes.conf, and run synaxis init again"
     fi
 }
 
@@ -157,7 +176,7 @@ put_files() {
         [ -d "$folder" ] || mkdir -m 755 "$folder"
     done
     for file in $files; do
-        ! is_edited "$file" || cp -p "$etc/$file" "$etc/$file.before-init"
+        ! is_edited "$file" || keep_copy "$file"
     done
     for file in tls/ca.crt "tls/$name.crt" machines; do
         [ ! -e "$file" ] || put "$file" 644 synaxis <"./$file"
@@ -174,6 +193,9 @@ put_files() {
         done
     fi
     for file in $files; do checksum "$file" <"./$file"; done | put installed 600 root
+    # Only a new node gets the timer, so that one that the operator has disabled stays disabled. The role is recorded
+    # afterwards, so that repeating an interrupted run still enables it.
+    [ $role != node ] || [ "$old_role" = node ] || services enable --now synaxis-backup.timer
     echo "$name $role" | put role 644 synaxis
 }
 
@@ -236,7 +258,10 @@ elif [ ! -d /run/systemd/system ]; then
     explain_without_systemd
 else
     case $role in
-    node) start synaxis synaxis-backup.timer ;;
+    node)
+        start synaxis
+        is_running synaxis-backup.timer || echo "This node takes no nightly backups until: systemctl enable --now synaxis-backup.timer"
+        ;;
     gateway) start synaxis-gateway ;;
     standby) start synaxis-standby synaxis-archive ;;
     esac

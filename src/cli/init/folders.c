@@ -53,6 +53,19 @@ static void append_list(const struct init *in, enum machine_role role, bool as_m
     }
 }
 
+/* Returns true if nodes.conf has the line that the install script recommends for names without an IPv4 address. */
+static bool all_listen_on_ipv6(const struct init *in)
+{
+    static const char LINE[] = "\nNODE_HOST=::\n";
+    struct buf lines = {0};
+    buf_put_u8(&lines, '\n');
+    buf_append_slice(&lines, buf_slice(&in->common));
+    buf_put_u8(&lines, '\n');
+    bool found = memmem(lines.ptr, lines.len, LINE, sizeof LINE - 1) != NULL;
+    buf_fini(&lines);
+    return found;
+}
+
 static void append_value(const struct init *in, const struct machine *m, slice_t name, struct buf *out)
 {
     const struct machine *standby = machines_first(&in->machines, MACHINE_STANDBY);
@@ -67,7 +80,7 @@ static void append_value(const struct init *in, const struct machine *m, slice_t
     } else if (slice_ieq(name, "any")) {
         buf_append_str(out, m->is_ipv6_only ? "::" : "0.0.0.0");
     } else if (slice_ieq(name, "any_url")) {
-        buf_append_str(out, m->is_ipv6_only ? "[::]" : "0.0.0.0");
+        buf_append_str(out, m->is_ipv6_only || all_listen_on_ipv6(in) ? "[::]" : "0.0.0.0");
     } else if (slice_ieq(name, "common")) {
         buf_append_slice(out, buf_slice(&in->common));
     } else if (slice_ieq(name, "node_targets")) {

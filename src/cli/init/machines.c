@@ -150,16 +150,29 @@ bool machines_read(struct machines *list, const char *path, struct buf *why)
     return ok;
 }
 
+/* Loopback addresses count only if there are no others, because Debian maps a machine's own name to 127.0.1.1. */
+static bool has_only_ipv6(const struct addrinfo *a)
+{
+    bool has_ipv4[2] = {false}, has_ipv6[2] = {false}; /* The index says whether the address is loopback. */
+    for (; a != NULL; a = a->ai_next) {
+        const void *address = a->ai_addr;
+        if (a->ai_family == AF_INET6) {
+            has_ipv6[IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)address)->sin6_addr) != 0] = true;
+        } else {
+            has_ipv4[ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET] = true;
+        }
+    }
+    bool is_loopback = !has_ipv4[false] && !has_ipv6[false];
+    return has_ipv6[is_loopback] && !has_ipv4[is_loopback];
+}
+
 void machines_resolve(struct machines *list)
 {
     for (struct machine *m = list->v; m < list->v + list->n; m++) {
         struct name_lookup *lookup = m->role != MACHINE_GATEWAY ? name_lookup_start(m->host, 0) : NULL;
         const struct addrinfo *a =
             lookup != NULL && name_lookup_wait(lookup, LOOKUP_MS) ? name_lookup_addresses(lookup) : NULL;
-        m->is_ipv6_only = is_ipv6(m->host) || a != NULL;
-        for (; a != NULL; a = a->ai_next) {
-            m->is_ipv6_only = m->is_ipv6_only && a->ai_family == AF_INET6;
-        }
+        m->is_ipv6_only = is_ipv6(m->host) || has_only_ipv6(a);
         name_lookup_release(lookup);
     }
 }

@@ -145,7 +145,7 @@ def test_no_certificate_is_written_that_nodes_would_refuse() -> None:
 def test_a_host_with_only_ipv6_addresses_listens_on_ipv6() -> None:
     needs_namespaces('the test needs its own /etc/hosts')
     with site() as s:
-        (s.base / 'hosts').write_text('fd00::1 n1 s1 n2\n10.0.0.2 n2\n')
+        (s.base / 'hosts').write_text('127.0.1.1 n1 n3\n::1 n3\nfd00::1 n1 s1 n2\n10.0.0.2 n2\n')
         s.run('unshare', '--mount', '--net', 'sh', '-c', 'mount --bind hosts /etc/hosts && synaxis init --nodes n1,n2,n3 --standby s1')
         files = s.files()
         assert [re.findall(rb'NODE_HOST=(.*)', files[f'{name}/synaxis.conf']) for name in ('n1', 'n2', 'n3')] == [[b'::'], [b'0.0.0.0'], [b'0.0.0.0']]
@@ -155,13 +155,19 @@ def test_a_host_with_only_ipv6_addresses_listens_on_ipv6() -> None:
 @traits(tier='default')
 def test_install_stops_if_only_the_machine_knows_that_its_name_has_no_ipv4_address() -> None:
     with site() as s:
-        s.init('--nodes', 'n1')
-        (s.base / 'n1').mkdir()
-        (s.base / 'n1/addresses').write_text('fd00::1 STREAM n1\n')
-        assert 'only IPv6 addresses' in s.install('n1', code=1).stderr
+        s.init('--nodes', 'n1,n2', '--standby', 's1')
+        for name, in_hosts, in_dns in ('n1', 'fd00::1', ''), ('n2', '127.0.1.1', '10.0.0.2'), ('s1', '127.0.1.1', 'fd00::3'):
+            (s.base / name).mkdir()
+            (s.base / name / 'addresses').write_text(f'{in_hosts} STREAM {name}\n')
+            (s.base / name / 'dns').write_text(f'{in_dns} STREAM {name}\n')
+        s.install('n2')
+        for name in 'n1', 's1':
+            assert 'only IPv6 addresses' in s.install(name, code=1).stderr
         (s.dir / 'nodes.conf').write_text('NODE_HOST=::\n')
         s.init()
-        s.install('n1')
+        for name in 'n1', 's1':
+            s.install(name)
+        assert 'STANDBY_HTTP=[::]:8001\n' in (s.base / 's1/etc/standby.env').read_text()
 
 
 @traits(tier='default')
@@ -212,6 +218,35 @@ def test_machines_of_release_0_10_get_the_password_for_metrics() -> None:
         s.run(old, 'server', '--config', s.base / 'n1/etc/synaxis.conf', '--print-config')
 
 
+def test_files_that_no_record_explains_are_copied_before_they_are_replaced() -> None:
+    with site() as s:
+        s.init('--nodes', 'n1')
+        s.install('n1')
+        etc, names = s.base / 'n1/etc', ('tls/n1.crt', 'tls/n1.key', 'machines')
+        for text in 'first', 'second':
+            (etc / 'installed').unlink()  # Release 0.10.0 wrote no such record.
+            for name in names:
+                (etc / name).write_text(text)
+            printed = s.install('n1').stdout
+            assert all(f'kept as {etc / name}.before-init' in printed for name in names), printed
+        for name in names:
+            assert [(etc / f'{name}.before-init{suffix}').read_text() for suffix in ('', '.2')] == ['first', 'second']
+        assert stat.S_IMODE((etc / 'tls/n1.key.before-init').stat().st_mode) == 0o640
+        (etc / 'installed').unlink()
+        assert 'kept as' not in s.install('n1').stdout
+        s.init('--renew')
+        assert 'kept as' not in s.install('n1').stdout
+
+
+def test_a_disabled_backup_timer_stays_disabled() -> None:
+    with site() as s:
+        s.init('--nodes', 'n1')
+        assert 'no nightly backups' not in s.install('n1').stdout
+        timer = s.base / 'n1/units/synaxis-backup.timer'
+        timer.unlink()
+        assert 'no nightly backups' in s.install('n1').stdout and not timer.exists()
+
+
 def test_an_interrupted_run_is_completed() -> None:
     """A directory in the place of a temporary file stops the run just before it writes that file."""
     with site() as s:
@@ -238,7 +273,7 @@ def test_installing_again_reloads_and_keeps_local_settings() -> None:
         s.init('--nodes', 'n1,n2', '--gateways', 'app1')
         for name in 'n1', 'app1':
             s.install(name)
-        assert s.calls('n1') == ['enable synaxis synaxis-backup.timer'] and s.calls('app1') == ['enable synaxis-gateway']
+        assert s.calls('n1') == ['enable synaxis-backup.timer', 'enable synaxis'] and s.calls('app1') == ['enable synaxis-gateway']
         etc = s.base / 'n1/etc'
         assert {stat.S_IMODE((etc / name).stat().st_mode) for name in ('password', 'gateway-secret', 'tls/n1.key', 'synaxis.conf')} == {0o640}
         with open(etc / 'synaxis.conf', 'a', encoding='utf-8') as stream:
@@ -293,8 +328,8 @@ def test_install_follows_a_switch() -> None:
         (s.base / 's1/data/IDENTITY').touch()
         for name in 'app1', 's1', 's2':
             s.install(name)
-        assert s.calls('s1') == ['disable synaxis-standby synaxis-archive', 'enable synaxis synaxis-backup.timer']
-        assert s.calls('s2') == ['enable synaxis synaxis-backup.timer']
+        assert s.calls('s1') == ['disable synaxis-standby synaxis-archive', 'enable synaxis-backup.timer', 'enable synaxis']
+        assert s.calls('s2') == ['enable synaxis-backup.timer', 'enable synaxis']
         assert s.calls('app1') == ['stop synaxis-gateway', 'enable synaxis-gateway']
 
 

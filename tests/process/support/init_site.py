@@ -19,7 +19,7 @@ Result = subprocess.CompletedProcess[str]
 STUBS = {
     'id': 'echo 0',
     'chgrp': ':',
-    'getent': 'cat "$UNITS/../addresses"',
+    'getent': 'if [ "$1" = -s ]; then cat "$UNITS/../dns"; else cat "$UNITS/../addresses"; fi',
     'install': 'shift 7; mkdir -p "$1"',
     'systemctl': '''shift; verb=$1; shift; [ "$1" != --now ] || shift
         case $verb in is-active) exec test -e "$UNITS/$1";; daemon-reload) exit;; esac
