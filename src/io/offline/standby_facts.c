@@ -9,6 +9,7 @@
 #include "io/startup/server_state.h"
 #include "io/startup/start_probe.h"
 #include "nodes/base_node/recovery/reshard.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_budget.h"
@@ -45,7 +46,7 @@ static struct seeded_data measure(const struct restore *r)
     if (r->node->layout.n_classes == 0) { /* Otherwise a node's share depends on the types of the others. */
         uint64_t limit = services_memory_limits(r->node).effective;
         d.key_limit = limit != 0 ? MIN(limit, o->memory_limit_bytes) : o->memory_limit_bytes;
-        d.topic_limit = MIN(o->queue_memory_bytes, o->memory_limit_bytes);
+        d.topic_limit = MIN(levels_memory_limit(r->node, RESOURCE_QUEUES), o->memory_limit_bytes);
     }
     return d;
 }

@@ -40,8 +40,9 @@ def inspect(path, code=0):
 class Standby:
     """Runs `synaxis restore --follow` with a node's settings, within a `with` block."""
 
-    def __init__(self, path, node, *options):
+    def __init__(self, path, node, *options, wrapper=()):
         self.node, self.words, self.proc = node, ['restore', path, '--follow', *options], None
+        self.wrapper = wrapper
 
     def __enter__(self):
         return self.start()
@@ -52,7 +53,7 @@ class Standby:
     def start(self):
         with open(self.node.log_path, 'ab') as log:
             # pylint: disable-next=consider-using-with
-            self.proc = subprocess.Popen([BINARY, *self.words], stdout=log, stderr=log, env={**os.environ, **self.node.env})
+            self.proc = subprocess.Popen([*self.wrapper, BINARY, *self.words], stdout=log, stderr=log, env={**os.environ, **self.node.env})
         return self
 
     def kill(self):

@@ -6,9 +6,11 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from backups.test_replay import Standby
 from harness import (ANY_RELEASE, CALM, SANITIZER, Cluster, Skip, cluster_version, expect_error, needs_one_program, needs_raft, released,
                      retry, wait_for, wait_raised)
 from resp import Client, RespError, encode
+from support.archiver import Archiver
 from support.compat_data import data_sets, open_stored
 from support.database_usage import is_full, usage_of
 from support.status import run
@@ -150,6 +152,19 @@ def test_the_lower_defaults_of_version_13_wait_for_the_upgrade() -> None:
             force(cluster)
             wait_for('the refusal', lambda: is_full(client, 0, 'locks'))
         assert node.metric('synaxis_queue_memory_bound_bytes') == 32 << 20
+
+
+def test_a_standby_checks_topics_against_the_limit_of_the_clusters_version() -> None:
+    if SANITIZER:
+        raise Skip('a sanitizer needs more memory than the cap allows')
+    with begun_by('d033241') as cluster, Cluster(1, start=False) as new:
+        restart(cluster)
+        with Archiver(cluster) as archive:
+            before = archive.catch_up()
+            with Standby(archive.path, new.nodes[0], wrapper=['prlimit', f'--data={1 << 30}']) as standby:
+                assert standby.reach(before)['topic_limit_bytes'] == 256 << 20
+                assert run(cluster.nodes, 'cluster', 'upgrade', '--wait').returncode == 0
+                standby.wait(lambda status: status['topic_limit_bytes'] == 96 << 20)
 
 
 def test_missing_figures_stop_the_upgrade() -> None:
