@@ -137,7 +137,8 @@ def test_large_units_happen_once_while_leaders_change():
 @traits(all_cores=True)
 def test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing():
     values = items(4, 64 * MIB)
-    with Cluster(env=SETTINGS) as cluster:
+    # The defaults admit such a request only on a machine with about 8 GiB.
+    with Cluster(env={**SETTINGS, 'SCRIPT_MEMORY': '2gb', 'CLIENT_MEMORY': '512mb'}) as cluster:
         prepare(cluster)
         with cluster.followers()[0].client(timeout=300) as client:
             expect_error('LIMIT', client.cmd, 'RPUSH', 'list', values[0] + 'x')
