@@ -85,7 +85,7 @@ services:
         echo "  docker compose exec -T n1 cat /secrets/metrics-password   # for the user metrics, as whom Prometheus logs in"
         echo "  docker compose exec -T n1 cat /secrets/grafana-password   # for Grafana's user admin"
 
-  # The first two nodes each check one spelling of CONSENSUS_TYPE.
+  # The first two nodes each check one spelling of CONSENSUS_TYPE, and the third checks SYNAXIS_BIND.
   n1:
     <<: *node
     extends: {file: docker/consensus.yml, service: "${SYNAXIS_CONSENSUS_TYPE:-raft}"}
@@ -116,6 +116,7 @@ services:
 
   n3:
     <<: *node
+    extends: {file: docker/choices.yml, service: "SYNAXIS_ALLOW_NO_TLS-must-be-yes-or-no-but-is-${SYNAXIS_ALLOW_NO_TLS:-no}"}
     environment:
       <<: *settings
       SYNAXIS_NODE_ID: n3

@@ -56,13 +56,11 @@ x-cache: &cache
   SYNAXIS_CLUSTER_NODES: cache-1:7380,cache-2:7380,cache-3:7380
 
 services:
-  # The first two nodes each check one spelling of CONSENSUS_TYPE.
+  # The first two nodes each check one spelling of CONSENSUS_TYPE, and the next two check the choices in .env.
   lock-1:
     <<: *node
     extends: {file: consensus.yml, service: "${SYNAXIS_CONSENSUS_TYPE:-raft}"}
     build: {context: .., args: {BASE: "${SYNAXIS_BASE:-debian:bookworm-slim}"}} # The other nodes use this image too.
-    labels:
-      manual-backups: "${SYNAXIS_MANUAL_BACKUPS:?these clusters take no backups by themselves. Accept that in .env. Begin with: cp .env.example .env}"
     environment: {<<: *lock, SYNAXIS_NODE_ID: lock-1}
     volumes: ["lock-1:/var/lib/synaxis"]
     ports:
@@ -80,6 +78,7 @@ services:
 
   lock-3:
     <<: *node
+    extends: {file: choices.yml, service: "SYNAXIS_ALLOW_NO_TLS-must-be-yes-or-no-but-is-${SYNAXIS_ALLOW_NO_TLS:-no}"}
     environment: {<<: *lock, SYNAXIS_NODE_ID: lock-3}
     volumes: ["lock-3:/var/lib/synaxis"]
     ports:
@@ -88,6 +87,9 @@ services:
 
   queue-1:
     <<: *node
+    extends:
+      file: choices.yml
+      service: "SYNAXIS_MANUAL_BACKUPS-must-be-yes-but-is-${SYNAXIS_MANUAL_BACKUPS:?these clusters take no backups by themselves. Accept that in .env. Begin with: cp .env.example .env}"
     environment: {<<: *queue, SYNAXIS_NODE_ID: queue-1}
     volumes: ["queue-1:/var/lib/synaxis"]
     ports:

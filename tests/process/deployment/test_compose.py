@@ -131,3 +131,13 @@ def test_pbft_is_refused_without_its_file():
             assert done.returncode != 0 and '-f compose.pbft.yml' in done.stderr, done.stderr
         done = compose_config('compose.yml', 'compose.pbft.yml', **{variable: 'pbft'})
         assert done.returncode == 0, done.stderr
+
+
+@traits(tier='full')
+def test_ports_without_tls_leave_this_machine_only_by_choice():
+    for file in ('compose.yml', PATH):
+        for choice in (None, 'no', 'false'):
+            done = compose_config(file, SYNAXIS_BIND='0.0.0.0', SYNAXIS_ALLOW_NO_TLS=choice)
+            assert done.returncode != 0 and 'SYNAXIS_ALLOW_NO_TLS' in done.stderr, done.stderr
+        assert '0.0.0.0' in compose_config(file, SYNAXIS_BIND='0.0.0.0', SYNAXIS_ALLOW_NO_TLS='yes').stdout
+        assert compose_config(file, SYNAXIS_BIND='127.0.0.1').returncode == 0

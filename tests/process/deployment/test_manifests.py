@@ -128,6 +128,7 @@ def test_the_example_settings_leave_the_secrets_and_the_backups_to_the_operator(
     for name in COMPOSE_CHOICES:
         done = compose_config('compose.yml', **{name: None})
         assert done.returncode != 0 and name in done.stderr, done.stderr
+    assert 'SYNAXIS_MANUAL_BACKUPS-must-be-yes' in compose_config('compose.yml', SYNAXIS_MANUAL_BACKUPS='no').stderr
 
 
 def pbft_nodes(*more_files, **variables):

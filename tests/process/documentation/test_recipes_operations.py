@@ -45,6 +45,16 @@ def test_a_failed_backup_keeps_the_previous_copy():
 
 
 @traits(tier='extended')
+def test_copying_a_missing_daily_backup_keeps_the_previous_copy():
+    with shell() as sh:
+        sh.script('bin/docker', 'shift 4; cd volume && exec "$@"')
+        recipe = manual('docs/containers.md', 'ls -t')
+        sh.run('mkdir volume; echo whole >volume/synaxis-1.backup\n' + recipe)
+        sh.run('rm volume/*; exec </dev/null\n' + recipe, succeeds=False)
+        assert sh.lines('synaxis.backup') == ['whole']
+
+
+@traits(tier='extended')
 def test_the_nine_nodes_keep_their_backups_and_secrets_after_a_failure() -> None:
     with shell() as sh:
         sh.script('bin/docker', '[ "$4" != "$down" ] || { echo partial; exit 1; }; shift 4; exec "$@"')
