@@ -128,6 +128,7 @@ def test_the_copies_of_headers_are_bounded_in_a_transaction():
         client.cmd('QUEUE.CREATE', 'topic', 'PARTITIONS', 1)
         batch = ('QUEUE.PUBLISHBATCH', 'topic', 500, *['x'] * 500, 'HEADER', 'h', 'x' * 50_000)
         expect_error('LIMIT', transaction, client, ('SET', 'key', 1), *[batch] * 200)
+        expect_error('EXECABORT', client.cmd, 'EXEC')  # The transaction was refused while its commands were queued.
         assert client.cmd('GET', 'key') is None and client.cmd('QUEUE.PEEK', 'topic', 0, 0) == []
 
 
