@@ -13,6 +13,8 @@ TRAITS = traits(tier='full')
 
 WORDS_FOR_PEOPLE = ('summary', 'description', 'example', 'info', 'title')
 SETTINGS_THAT_FOLLOW_THE_MEMORY = ('CLIENT_MEMORY', 'LOCK_MEMORY', 'QUEUE_MEMORY', 'CACHE_MEMORY', 'SCRIPT_MEMORY', 'CACHE_SIZE')
+# These differences are intended, and the changelog gives the upgrade step for each.
+INTENDED_BREAKS = ('/http/paths//metrics/get/security', '/settings/STRICT_REDIS: no is now yes')
 
 
 def missing(old, new, where=''):
@@ -84,7 +86,7 @@ def check_is_kept(old, new):
     places += [f'HTTP requests must have more: {one}' for one in required(new['http']) - required(old['http']) if one[1] in paths.get(one[0], {})]
     let_requests_take_more(old['http'])
     old['http'] = {**as_3_1(old['http']), 'openapi': new['http']['openapi']}
-    places += missing(old, new)
+    places += [place for place in missing(old, new) if place not in INTENDED_BREAKS]
     assert not places, f'{len(places)} things are gone or changed:\n' + '\n'.join(places[:40])
 
 
