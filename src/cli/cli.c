@@ -6,6 +6,7 @@
 
 #include "cli/commands.h"
 #include "cli/terminal/help.h"
+#include "utils/config.h"
 #include "utils/settings/redis_conf.h"
 
 #include <stdlib.h>
@@ -311,7 +312,8 @@ static int unknown_command(struct cli *c, int n, char **words)
     if (near == NULL) {
         near = cli_nearest(words[0], paths, CLI_COMMAND_COUNT);
     }
-    fprintf(c->err, "synaxis: no command '%s'%s%s%s; synaxis help lists them\n", typed, near ? " (did you mean '" : "", near ? near : "",
+    fprintf(c->err, "synaxis: no command '%s'%s%s%s; synaxis help lists them\n",
+            config_may_hold_secret(slice_str(typed)) ? "***" : typed, near ? " (did you mean '" : "", near ? near : "",
             near ? "'?)" : "");
     return CLI_USAGE;
 }

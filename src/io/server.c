@@ -175,7 +175,8 @@ static int server_open_users(struct server *sv)
 {
     const char *path = config_text(&sv->config, SETTING_ACL_FILE);
     struct buf error = {0};
-    int code = path[0] == '\0' || acl_file_open(&sv->acl_file, path, &error) ? 0 : say(&error, EXIT_USAGE);
+    bool has_requirepass = config_text(&sv->config, SETTING_REQUIREPASS)[0] != '\0';
+    int code = path[0] == '\0' || acl_file_open(&sv->acl_file, path, has_requirepass, &error) ? 0 : say(&error, EXIT_USAGE);
     sv->acl_file.sole_guard = config_relies_on_users(&sv->config, sv->listen_host);
     buf_fini(&error);
     return code;
@@ -568,7 +569,7 @@ static int check_default_user(struct server *sv)
     struct node_acl_file file;
     struct buf error = {0};
     int code = 0;
-    if (acl_file_open(&file, path, &error) && acl_file_leaves_default_open(&file)) {
+    if (acl_file_open(&file, path, false, &error) && acl_file_leaves_default_open(&file)) {
         buf_printf(&error,
                    "NODE_HOST=%s can be reached from other machines, and ACL_FILE=%s lets anybody run dangerous "
                    "commands as user default: add the line \"user default off\" to the file (in place of any "

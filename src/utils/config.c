@@ -169,7 +169,8 @@ bool config_read_file(struct loading *l, slice_t path, const char *what, struct 
     if (ok && (l->in->read_file == NULL || !l->in->read_file(l->in->arg, (const char *)full.ptr, out, &why))) {
         buf_printf(l->error, "%s names ", what);
         /* Somebody may have given the secret itself, instead of the name of its file. */
-        log_escape_text(l->error, strcmp(what, "--config") == 0 ? buf_slice(&full) : SLICE_LIT("a file that cannot be read"));
+        bool is_shown = strcmp(what, "--config") == 0 && !config_may_hold_secret(path);
+        log_escape_text(l->error, is_shown ? buf_slice(&full) : SLICE_LIT("a file that cannot be read"));
         buf_printf(l->error, ": %s", why);
         ok = false;
     }
@@ -244,14 +245,14 @@ static bool find_action(const char *arg, enum config_action *out)
     return false;
 }
 
-/* Refuses an argument that is not a flag. That is how redis-server takes its configuration file. */
-static void refuse_argument(struct loading *l, const char *arg)
+/* Refuses an argument that is not a flag. That is how redis-server takes its configuration file. The
+ * argument may also be a secret, so the error gives only its position. */
+static void refuse_argument(struct loading *l, const char *arg, int position)
 {
     struct buf text = {0};
     const char *why;
     bool readable = l->in->read_file != NULL && l->in->read_file(l->in->arg, arg, &text, &why);
-    buf_append_str(l->error, "unexpected argument ");
-    log_escape_text(l->error, slice_str(arg));
+    buf_printf(l->error, "unexpected argument at position %d", position);
     if (readable && redis_conf_find_line(buf_slice(&text)) != 0) {
         buf_append_str(l->error, ": it looks like a redis.conf, which Synaxis does not read; " REDIS_CONF_ADVICE "\n");
     } else if (redis_conf_is_argument(arg)) {
@@ -272,7 +273,7 @@ static void load_flags(struct loading *l, bool early)
         }
         if (strncmp(arg, "--", 2) != 0 || arg[2] == '\0') {
             if (!early) {
-                refuse_argument(l, arg);
+                refuse_argument(l, arg, i + 1);
             }
             continue;
         }

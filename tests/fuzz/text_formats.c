@@ -163,7 +163,7 @@ static void check_addresses(slice_t input)
 static void check_acl_file(slice_t input)
 {
     struct buf why = {0};
-    if (access_text_check(input, "users.acl", &why)) {
+    if (access_text_check(input, "users.acl", true, &why)) {
         /* A default user who is mentioned nowhere has all rights and no password. */
         syn_assert(access_text_leaves_default_open(input) || memchr(input.ptr, 'd', input.len) != NULL);
     }

@@ -6,6 +6,7 @@
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/peers/link_flow.h"
 #include "nodes/node_state.h"
+#include "nodes/replicated/access/access_change.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -196,7 +197,14 @@ static void test_an_endless_pipeline_is_refused_in_portions(void **state)
     free(o);
 }
 
-static struct node_acl_file exposed = {.path = "users.acl", .sole_guard = true};
+static bool read_exposed(const char *path, struct buf *out, struct buf *why)
+{
+    (void)path, (void)why;
+    buf_append_str(out, "user default off\nuser admin on nopass ~* &* +@all\n");
+    return true;
+}
+
+static struct node_acl_file exposed = {.path = "users.acl", .sole_guard = true, .read = read_exposed};
 
 static void expose(struct node_options *options)
 {
@@ -207,7 +215,8 @@ static void test_an_exposed_node_never_opens_user_default(void **state)
 {
     (void)state;
     struct one_node *o = malloc(sizeof *o);
-    buf_append_str(&exposed.text, "user default off\nuser admin on nopass ~* &* +@all\n");
+    read_exposed(exposed.path, &exposed.text, NULL);
+    access_text_fingerprint(buf_slice(&exposed.text), &exposed.fingerprint);
     one_options = expose;
     one_start(o, 1);
     one_options = NULL;
@@ -222,6 +231,7 @@ static void test_an_exposed_node_never_opens_user_default(void **state)
     one_stop(o);
     free(o);
     buf_fini(&exposed.text);
+    buf_fini(&exposed.fingerprint);
 }
 
 int main(void)

@@ -109,7 +109,7 @@ static void unknown_names_get_the_nearest(void **state)
     refuses("| SYNAXIS_resp_port=1", "SYNAXIS_resp_port~RESP_PORT");
     refuses("--hearbeat-interval 5", "--hearbeat-interval~HEARTBEAT_INTERVAL");
     refuses("--resp-port", "resp-port~missing");
-    refuses("server", "unexpected argument server");
+    refuses("server", "unexpected argument at position 1");
     static const struct fake_file files[] = {{"f", "LOG_LEVEL=info\nLOGLEVEL=info\n", 0}, {"g", "nonsense\n", 0}, {NULL, NULL, 0}};
     assert_false(load("--config f", files));
     assert_non_null(strstr((char *)error.ptr, "LOGLEVEL (file, line 2)"));

@@ -248,7 +248,7 @@ static void all_faults_are_named_with_their_corrections(void **state)
                                       "line 6 of",
                                       "NODE_PORT=x (environment)",
                                       "--gruops",
-                                      "argument more"};
+                                      "argument at position 5"};
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
         assert_non_null(strstr((char *)error.ptr, all[i]));
     }

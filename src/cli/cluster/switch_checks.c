@@ -252,6 +252,12 @@ static void check_machine(struct switch_checks *k, const struct machine *all, ui
     } else if (fact(m, "lag_ms") / 1000 > STANDBY_LAG_WARNING_S) {
         buf_printf(checks_add(k, FINDING_WARNING), "%s lags by %" PRIu64 " s", m->name, fact(m, "lag_ms") / 1000);
     }
+    if (fact(m, "refuses_acl_file") != 0) {
+        buf_printf(checks_add(k, FINDING_FAILED),
+                   "%s would refuse clients, because its ACL_FILE differs from the cluster's users: send ACL SAVE to "
+                   "an old node, and copy its file",
+                   m->name);
+    }
     uint64_t keys = share_of(all, n, "key_bytes");
     check_room(k, m, "key_limit_bytes", "memory for keys (CACHE_MEMORY)", MAX(keys, fact(m, "largest_group_bytes")));
     check_room(k, m, "topic_limit_bytes", "memory for topics (QUEUE_MEMORY)", share_of(all, n, "topic_bytes"));

@@ -26,6 +26,7 @@ struct archive_standby {
     uint64_t cross_slot_ms; /* the time of the last replayed request that resharding could break, or 0 */
     uint64_t late_base_ms;  /* the oldest base that turned out to be later than the commit of the switch */
     struct buf problem, published;
+    struct acl_verdict acl;
     uint64_t retry_ms, publish_ms, lag_line_ms; /* when each is due, on the monotonic clock */
 };
 
@@ -59,7 +60,7 @@ static void publish_status(struct archive_standby *s)
     struct buf status = {0};
     char cluster[24];
     snprintf(cluster, sizeof cluster, "%" PRIu64, p->cluster_id);
-    resp_map(&status, 10 + STANDBY_FACTS);
+    resp_map(&status, 11 + STANDBY_FACTS);
     resp_field_u64(&status, "replayed_until_ms", p->complete_ms);
     resp_field_u64(&status, "standby", s->number);
     resp_field_u64(&status, "every_node", p->restore.opt.every_node);
@@ -70,6 +71,7 @@ static void publish_status(struct archive_standby *s)
     resp_field_u64(&status, "has_problem", is_clock_behind(p) || s->problem.len > 0);
     resp_field_u64(&status, "cross_slot_ms", s->cross_slot_ms);
     resp_field_u64(&status, "plan_hash", p->reached_ms != 0 ? (uint32_t)(p->restore.plan.hash ^ p->cluster_id) : 0);
+    resp_field_u64(&status, "refuses_acl_file", p->reader != NULL && standby_refuses_acl_file(&p->restore, &s->acl));
     standby_put_facts(&p->restore, p->reader != NULL, s->files.dir, &status);
     if (!slice_eq(buf_slice(&status), buf_slice(&s->published))) {
         standby_files_publish(&s->files, buf_slice(&status));

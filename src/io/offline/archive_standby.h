@@ -41,6 +41,15 @@ void standby_files_close(struct standby_files *f, bool remove_files);
 enum { STANDBY_FACTS = 10 };
 void standby_put_facts(const struct restore *r, bool is_loaded, int dir, struct buf *status);
 
+/* The last result of standby_refuses_acl_file, and a hash of its inputs. It starts zeroed. */
+struct acl_verdict {
+    uint64_t inputs;
+    bool refuses;
+};
+/* Returns true if the promoted node would refuse clients because its ACL_FILE does not fit the replayed users. The
+ * check is slow, so it is repeated only if the file or the users have changed. */
+bool standby_refuses_acl_file(const struct restore *r, struct acl_verdict *last);
+
 /* The thread that answers at --http, and at PEER_PORT if the standby has several machines. It starts zeroed. */
 struct standby_ports {
     struct pollfd fds[3];

@@ -13,8 +13,11 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/replicated/access/access_change.h"
+#include "nodes/replicated/access/access_machine.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
+#include "utils/hash.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -74,6 +77,27 @@ void standby_put_facts(const struct restore *r, bool is_loaded, int dir, struct 
     resp_field_u64(status, "topic_limit_bytes", d.topic_limit);
     resp_field_u64(status, "disk_limit_bytes", free_bytes == UINT64_MAX ? 0 : MAX(free_bytes, 1));
     buf_fini(&others);
+}
+
+bool standby_refuses_acl_file(const struct restore *r, struct acl_verdict *last)
+{
+    const struct node_group *g = &r->node->groups[0];
+    const struct access_machine *m = g->hosted ? g->machine[SERVICE_ACCESS] : NULL;
+    const char *path = config_text(&r->config, SETTING_ACL_FILE);
+    struct buf text = {0}, why = {0}, fingerprint = {0};
+    /* standby_node_can_start reports a file that cannot be read. */
+    bool applies = m != NULL && m->table.version > 0 && path[0] != '\0' && acl_file_read(path, &text, &why);
+    uint64_t inputs = applies ? hash_bytes(m->digest, buf_slice(&text)) : last->inputs;
+    if (inputs != last->inputs) {
+        access_text_fingerprint(buf_slice(&text), &fingerprint);
+        last->inputs = inputs;
+        last->refuses = !access_table_records(&m->table, buf_slice(&fingerprint)) &&
+                        !access_text_matches(buf_slice(&text), &m->table);
+    }
+    config_wipe(&text);
+    buf_fini(&why);
+    buf_fini(&fingerprint);
+    return applies && last->refuses;
 }
 
 bool standby_node_can_start(int n, char *const *settings, struct buf *error)

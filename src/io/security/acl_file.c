@@ -19,7 +19,7 @@ static bool fail_with_errno(struct buf *why)
     return false;
 }
 
-static bool read_file(const char *path, struct buf *out, struct buf *why)
+bool acl_file_read(const char *path, struct buf *out, struct buf *why)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t got = fd < 0 ? -1 : 1;
@@ -67,14 +67,14 @@ static bool write_file(const char *path, slice_t text, struct buf *why)
     return ok;
 }
 
-bool acl_file_open(struct node_acl_file *f, const char *path, struct buf *error)
+bool acl_file_open(struct node_acl_file *f, const char *path, bool has_requirepass, struct buf *error)
 {
     struct buf why = {0};
-    *f = (struct node_acl_file){.path = path, .read = read_file, .write = write_file};
-    bool ok = read_file(path, &f->text, &why);
+    *f = (struct node_acl_file){.path = path, .read = acl_file_read, .write = write_file};
+    bool ok = acl_file_read(path, &f->text, &why);
     if (!ok) {
         buf_printf(error, "ACL_FILE=%s cannot be read: %.*s", path, (int)why.len, (const char *)why.ptr);
-    } else if (!access_text_check(buf_slice(&f->text), path, &why)) {
+    } else if (!access_text_check(buf_slice(&f->text), path, has_requirepass, &why)) {
         buf_printf(error, "ACL_FILE: %.*s", (int)why.len, (const char *)why.ptr);
         ok = false;
     } else {

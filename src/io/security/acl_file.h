@@ -7,7 +7,9 @@
 
 /* Reads and validates the file at start-up, and sets the callbacks of `f`. `path` is borrowed for the life of `f`.
  * Returns false and appends the reason to `error` if the file is unreadable or invalid. */
-bool acl_file_open(struct node_acl_file *f, const char *path, struct buf *error);
+bool acl_file_open(struct node_acl_file *f, const char *path, bool has_requirepass, struct buf *error);
+/* Appends the file's contents to `out`, without validating them. Returns false and appends the reason to `why`. */
+bool acl_file_read(const char *path, struct buf *out, struct buf *why);
 /* Returns true if the opened file lets clients without a password run dangerous commands. */
 bool acl_file_leaves_default_open(const struct node_acl_file *f);
 /* Wipes and frees the file's text. */

@@ -64,7 +64,7 @@ static int probe_acl_file(struct config *c, struct buf *error)
         return 0;
     }
     struct node_acl_file file;
-    bool ok = acl_file_open(&file, path, error);
+    bool ok = acl_file_open(&file, path, config_text(c, SETTING_REQUIREPASS)[0] != '\0', error);
     acl_file_close(&file);
     return ok ? 0 : EXIT_USAGE;
 }

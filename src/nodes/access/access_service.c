@@ -14,11 +14,12 @@
 #include "nodes/services.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
+#include "utils/config.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
 
-/* How long a poll for the next table may wait, and the delay before a failed load of ACL_FILE is retried. */
+/* How long a poll for the next table may wait, and the delay before a failed load or record of ACL_FILE is retried. */
 enum { NEXT_TABLE_MS = 10000 };
 
 /* --- The state machine */
@@ -259,26 +260,75 @@ static void seed_from_file(struct node *n)
     acl_update_start(n, e);
 }
 
+/* --- Recording an ACL_FILE that the cluster does not know */
+
+static void finish_record(struct node *n, slice_t error)
+{
+    struct access_node *state = access_node(n);
+    if (error.len == 0) {
+        state->file_is_accepted = true;
+        node_log(n, LOG_INFO, ABOUT(SETTINGS), "recorded ACL_FILE, so that later edits are noticed");
+    } else if (access_file_is_edited(n)) {
+        node_log(n, LOG_ERROR, ABOUT(SETTINGS), "clients are refused: " ADMISSION_FILE_EDITED);
+    } else if (!access_file_is_recorded(n)) {
+        node_log(n, LOG_WARN, ABOUT(SETTINGS), "ACL_FILE could not be recorded, which will be retried: %.*s",
+                 (int)error.len, (const char *)error.ptr);
+    }
+    state->seed_retry_ms = error.len > 0 ? n->now_ms + NEXT_TABLE_MS : 0;
+    state->seeding = false;
+}
+
 static void on_recorded(struct node *n, struct acl_update *e, slice_t error)
 {
     (void)e;
-    if (error.len == 0) { /* Otherwise the record is still missing, so check_file() tries again. */
-        node_log(n, LOG_INFO, ABOUT(SETTINGS), "recorded ACL_FILE, so that later edits are noticed");
-    }
-    access_node(n)->seeding = false;
+    finish_record(n, error.len > 3 ? slice_of(error.ptr + 1, error.len - 3) : error);
 }
 
-/* Reports an edited ACL_FILE. Older cluster versions kept no record of the file, so the upgrade takes it as it is. */
+/* Reads ACL_FILE again, because it may have been saved, or edited and loaded, since the start. */
+struct read_job {
+    const struct node_acl_file *file;
+    bool must_match, ok;
+    struct buf text, why;
+};
+
+static void read_file(void *what)
+{
+    struct read_job *job = what;
+    job->ok = job->file->read(job->file->path, &job->text, &job->why);
+}
+
+static void record_file(struct node *n, void *what)
+{
+    struct read_job *job = what;
+    if (!job->ok) {
+        finish_record(n, buf_slice(&job->why));
+        return;
+    }
+    struct acl_update *e = acl_update_for_saved_file(n, buf_slice(&job->text), on_recorded);
+    e->change.must_match = job->must_match;
+    acl_update_start(n, e);
+}
+
+static void free_read_job(void *what)
+{
+    struct read_job *job = what;
+    config_wipe(&job->text);
+    buf_fini(&job->why);
+    free(job);
+}
+
+/* A node that starts with an unknown file accepts it only if it has exactly the cluster's users. Older cluster versions
+ * kept no record of the file, so a node that runs during the upgrade takes it as it is. */
 static void check_file(struct node *n)
 {
     struct access_node *state = access_node(n);
-    if (access_file_is_edited(n) && freshness_is_current(n)) {
-        state->seed_retry_ms = n->now_ms + NEXT_TABLE_MS;
-        node_log(n, LOG_ERROR, ABOUT(SETTINGS), "clients are refused: " ADMISSION_FILE_EDITED);
-    } else if (state->file_is_accepted && n->cluster_version >= FEATURE_REVOKED_PASSWORDS &&
-               access_file_record(n) == NULL) {
+    bool is_upgraded =
+        state->file_is_accepted && n->cluster_version >= FEATURE_REVOKED_PASSWORDS && !access_file_is_recorded(n);
+    if (is_upgraded || (access_file_is_edited(n) && freshness_is_current(n))) {
+        struct read_job *job = xmalloc(sizeof *job);
+        *job = (struct read_job){.file = n->opt.acl_file, .must_match = !is_upgraded};
         state->seeding = true;
-        acl_update_start(n, acl_update_for_saved_file(n, buf_slice(&n->opt.acl_file->text), on_recorded));
+        node_work(n, &(struct node_work){read_file, record_file, free_read_job}, job);
     }
 }
 

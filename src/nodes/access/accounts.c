@@ -14,7 +14,6 @@
 #include "utils/mutant.h"
 
 #include <sodium.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 struct access_node *access_node(const struct node *n)
@@ -50,12 +49,23 @@ bool access_is_loaded(const struct node *n)
     return n->opt.acl_file == NULL || n->opt.requirepass[0] != '\0' || access_table_of(n)->version > 0;
 }
 
-const struct access_row *access_file_record(const struct node *n)
+void access_put_own_row_name(const struct node *n, struct buf *out)
 {
-    char name[sizeof ACCESS_ROW_SAVED_BY + sizeof n->opt.members[0].name];
-    snprintf(name, sizeof name, ACCESS_ROW_SAVED_BY "%s", node_name_of(n, n->opt.self));
-    const struct access_row *own = access_table_find(access_table_of(n), slice_str(name));
-    return own != NULL ? own : access_table_find(access_table_of(n), SLICE_LIT(ACCESS_ROW_LOADED));
+    buf_printf(out, ACCESS_ROW_SAVED_BY "%s of %llu", node_name_of(n, n->opt.self), (unsigned long long)n->cluster_id);
+}
+
+static const struct access_row *find_own_row(const struct node *n)
+{
+    struct buf name = {0};
+    access_put_own_row_name(n, &name);
+    const struct access_row *row = access_table_find(access_table_of(n), buf_slice(&name));
+    buf_fini(&name);
+    return row;
+}
+
+bool access_file_is_recorded(const struct node *n)
+{
+    return find_own_row(n) != NULL || access_table_find(access_table_of(n), SLICE_LIT(ACCESS_ROW_LOADED)) != NULL;
 }
 
 static bool records_own_file(const struct node *n, const struct access_row *row)
@@ -65,9 +75,16 @@ static bool records_own_file(const struct node *n, const struct access_row *row)
 
 bool access_file_is_edited(const struct node *n)
 {
-    return n->opt.acl_file != NULL && !access_node(n)->file_is_accepted && access_table_of(n)->version > 0 &&
-           n->cluster_version >= FEATURE_REVOKED_PASSWORDS && !records_own_file(n, access_file_record(n)) &&
-           !records_own_file(n, access_table_find(access_table_of(n), SLICE_LIT(ACCESS_ROW_SAVED)));
+    if (n->opt.acl_file == NULL || access_node(n)->file_is_accepted || access_table_of(n)->version == 0 ||
+        n->cluster_version < FEATURE_REVOKED_PASSWORDS) {
+        return false;
+    }
+    const struct access_table *t = access_table_of(n);
+    const struct access_row *own = find_own_row(n);
+    if (own == NULL) {
+        return !access_table_records(t, buf_slice(&n->opt.acl_file->fingerprint));
+    }
+    return !records_own_file(n, own) && !records_own_file(n, access_table_find(t, SLICE_LIT(ACCESS_ROW_SAVED)));
 }
 
 bool access_table_missing(const struct node *n)

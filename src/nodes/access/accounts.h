@@ -64,7 +64,7 @@ struct access_node {
     } waiting[NODE_PEERS_MAX + LIMIT_GATEWAYS]; /* on the leader: the sender and ID of each waiting ACCESS_NEXT query */
     uint32_t n_waiting;
     bool file_is_accepted;  /* The node has found ACL_FILE unedited, or has loaded or saved it. */
-    bool seeding;           /* true while ACL_FILE is being loaded into a new cluster, or recorded after an upgrade */
+    bool seeding;           /* true while ACL_FILE is being loaded into a new cluster, or is being recorded */
     uint64_t seed_retry_ms; /* the earliest time of the next attempt to load it */
     struct list updates;    /* the updates in progress (acl_update.h) */
     uint64_t last_update_id;
@@ -84,8 +84,10 @@ bool access_receive_table(struct node *n, slice_t table);
 /* Returns false while the node has no rules at all, because it waits for the cluster to load ACL_FILE. Whether the
  * rules that it has are recent is a separate question: see freshness.h. */
 bool access_is_loaded(const struct node *n);
-/* Returns the row that records what this node's ACL_FILE should contain, or NULL if there is none. */
-const struct access_row *access_file_record(const struct node *n);
+/* Appends the name of the row that records the ACL_FILE that this node has saved. */
+void access_put_own_row_name(const struct node *n, struct buf *out);
+/* Returns true if the table records a file that was loaded, or one that this node has saved. */
+bool access_file_is_recorded(const struct node *n);
 /* Returns true if the node started with an ACL_FILE that was neither loaded nor saved, so that it may revoke something
  * that is still in force. The node then refuses clients, because only an operator knows which of the two is right. */
 bool access_file_is_edited(const struct node *n);

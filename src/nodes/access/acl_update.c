@@ -27,7 +27,10 @@ struct acl_update *acl_update_for_saved_file(struct node *n, slice_t text, acl_u
     struct acl_update *update = acl_update_new(n, done);
     update->change.kind = CHANGE_SAVED;
     buf_put_bytes(&update->change.args, text);
-    buf_put_bytes(&update->change.args, slice_str(node_name_of(n, n->opt.self)));
+    struct buf row = {0};
+    access_put_own_row_name(n, &row);
+    buf_put_bytes(&update->change.args, buf_slice(&row));
+    buf_fini(&row);
     return update;
 }
 
@@ -161,6 +164,7 @@ static void compute_change(struct node *n, struct acl_update *update)
 {
     update->change.marks_creations = n->cluster_version >= FEATURE_USER_CREATIONS;
     update->change.records_files = n->cluster_version >= FEATURE_REVOKED_PASSWORDS;
+    update->change.has_requirepass = n->opt.requirepass[0] != '\0';
     if (access_change_is_fast(&update->change)) {
         access_change_compute(&update->change);
         on_computed(n, update);

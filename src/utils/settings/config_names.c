@@ -94,9 +94,9 @@ bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, con
     enum setting nearest;
     /* Text that is unlike a name may be a secret that slipped onto its own line, or that lacks its "=". */
     bool is_name = setting_nearest(name, &nearest) || redis_conf_is_directive(name) || prefix[0] != '\0';
+    bool has_value = memchr(name.ptr, ' ', name.len) != NULL || memchr(name.ptr, ':', name.len) != NULL;
     buf_append_str(l->error, prefix);
-    log_escape_text(l->error,
-                    is_name && memchr(name.ptr, ' ', name.len) == NULL ? truncate_name(name) : SLICE_LIT("***"));
+    log_escape_text(l->error, is_name && !has_value ? truncate_name(name) : SLICE_LIT("***"));
     bool file = strip_file_suffix(name).len < name.len && setting_table[nearest].type == SETTING_TYPE_SECRET;
     buf_printf(l->error, " (%s) is not a known setting; the nearest is %s%s", where, setting_table[nearest].name,
                file ? "_FILE" : "");

@@ -1,5 +1,6 @@
 """Tests that `synaxis promote` compares a standby's secrets and certificates with the old cluster's."""
 import contextlib
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -83,6 +84,23 @@ def test_a_standby_may_add_only_what_nobody_would_miss() -> None:
         assert 'not checked: the certificates' in s.check(0, TLS_PLAIN='clients', **certificate)
         tool('switch', *s.nodes)
         assert 'warning: this standby would refuse clients' in s.promote('--force', *s.nodes, REQUIREPASS=PASSWORD)
+
+
+def test_a_standby_needs_an_acl_file_that_it_would_accept() -> None:
+    users = 'user default on nopass ~* &* +@all\nuser intern on >leaked\n'
+    for binary in None, released('d033241'):
+        with tempfile.TemporaryDirectory() as folder:
+            path = Path(folder, 'users.acl')
+            path.write_text(users)
+            with switch({'ACL_FILE': str(path)}, binary=binary) as s:
+                for text, refuses in (users.replace('leaked', 'fresh'), 1), (users, 0):
+                    path.write_text(text)
+                    s.standby.wait(lambda status, refuses=refuses: status['refuses_acl_file'] == refuses)
+                    assert s.check(refuses).count('its ACL_FILE differs') == refuses
+                tool('switch', *s.nodes)
+                s.promote(*s.nodes)
+                s.new.start()
+                assert s.new.nodes[0].client().cmd('ACL', 'USERS') == ['default', 'intern']
 
 
 def test_a_standby_needs_the_old_authority() -> None:

@@ -2,9 +2,12 @@
 import concurrent.futures
 import pathlib
 
-from harness import BINARY, Cluster, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from backups.test_replay import address
+from harness import BINARY, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from security.test_acl import as_user, basic, set_user
+from security.test_exposure import checked
 from security.test_user_commands import user
+from support.backups import rescue, restore, tool
 from support.events import Events
 from support.gateways import behind_gateways
 from traits import traits
@@ -146,12 +149,7 @@ def test_one_load_serves_the_nodes_that_have_the_same_file():
 def test_an_upgrade_takes_the_acl_file_as_it_is():
     with Cluster(1, env={'REQUEST_TIMEOUT': '200ms'}, start=False) as cluster:
         node, paths = cluster.nodes[0], give_files(cluster, ROOT + INTERN)
-        node.start(released('d033241'))
-        cluster.wait_ready()
-        as_root(node, 'ACL', 'SETUSER', 'app', 'on')
-        node.kill()
-        node.start(BINARY)
-        cluster.wait_ready()
+        start_at_version_12(cluster)
         as_root(node, 'CLUSTER.UPGRADE')
         wait_for('the record', lambda: 'recorded ACL_FILE' in node.log())
         restart(node)
@@ -160,3 +158,125 @@ def test_an_upgrade_takes_the_acl_file_as_it_is():
         paths[0].write_text(ROOT)
         restart(node)
         check_refuses_clients(node)
+
+
+def start_at_version_12(cluster):
+    node = cluster.nodes[0]
+    node.start(released('d033241'))
+    cluster.wait_ready()
+    as_root(node, 'ACL', 'SETUSER', 'app', 'on')
+    node.kill()
+    node.start(BINARY)
+    cluster.wait_ready()
+    return node
+
+
+def test_an_upgrade_records_the_file_that_was_loaded_or_saved_since_the_start():
+    for command in 'LOAD', 'SAVE':
+        with Cluster(1, start=False) as cluster:
+            paths = give_files(cluster, ROOT + INTERN)
+            node = start_at_version_12(cluster)
+            paths[0].write_text(ROOT)
+            as_root(node, 'ACL', command)
+            as_root(node, 'ACL', 'SETUSER', 'later', 'on')
+            as_root(node, 'CLUSTER.UPGRADE')
+            wait_for('the record', lambda node=node: 'recorded ACL_FILE' in node.log())
+            restart(node)
+            cluster.wait_ready()
+
+
+def test_a_failed_record_is_logged_and_retried():
+    with Cluster(1, start=False) as cluster:
+        paths = give_files(cluster, ROOT)
+        node = start_at_version_12(cluster)
+        paths[0].unlink()
+        as_root(node, 'CLUSTER.UPGRADE')
+        wait_for('the warning', lambda: 'could not be recorded, which will be retried: No such file' in node.log())
+        paths[0].with_suffix('.new').write_text(ROOT)
+        paths[0].with_suffix('.new').rename(paths[0])
+        wait_for('the record', lambda: 'recorded ACL_FILE' in node.log(), timeout=60)
+
+
+def back_up_users(cluster):
+    path = str(pathlib.Path(cluster.base, 'backup'))
+    tool('backup', path, *address(cluster), env={'SYNAXIS_USER': 'root', 'SYNAXIS_PASSWORD': 'secret'})
+    return path
+
+
+def check_restore(backup, text, users):
+    """Restores with `text` as ACL_FILE. If `users` is None, the file revokes the user intern."""
+    with Cluster(1, env={'REQUEST_TIMEOUT': '200ms'}, start=False) as new:
+        node = new.nodes[0]
+        give_files(new, text)
+        restore(backup, new)
+        node.start()
+        if users is None:
+            wait_for('the log line', lambda: 'send ACL LOAD' in node.log())
+            check_refuses_clients(node)
+            as_root(node, 'ACL', 'LOAD')
+            expect_error('WRONGPASS', retry, as_user, node, 'intern', 'leaked')
+        else:
+            new.wait_ready()
+            assert as_root(node, 'ACL', 'USERS') == users and 'send ACL LOAD' not in node.log()
+            as_root(node, 'ACL', 'SETUSER', 'later', 'on')
+            restart(node)
+            new.wait_ready()
+
+
+def test_a_restore_accepts_the_files_of_the_old_cluster_but_no_edit():
+    needs_raft('its restore needs other options')
+    needs_one_program('it ignores the edit', since=13)
+    with Cluster(1, start=False) as old:
+        node, paths = old.nodes[0], give_files(old, ROOT + INTERN)
+        old.start()
+        as_root(node, 'ACL', 'SAVE')
+        as_root(node, 'ACL', 'SETUSER', 'app', 'on')
+        backup = back_up_users(old)
+        for text in ROOT + INTERN, paths[0].read_text():
+            check_restore(backup, text, ['app', 'default', 'intern', 'root'])
+        check_restore(backup, ROOT, None)
+
+
+def test_a_restore_of_version_12_accepts_a_file_with_the_same_users():
+    needs_raft('its restore needs other options')
+    with Cluster(1, start=False) as old:
+        text = ROOT.replace('user default off\n', '') + INTERN
+        give_files(old, text)
+        old.nodes[0].start(released('d033241'))
+        old.wait_ready()
+        backup = back_up_users(old)
+        check_restore(backup, text, ['default', 'intern', 'root'])
+        for edited in text.replace(INTERN, ''), text.replace('leaked', 'fresh'):
+            check_restore(backup, edited, None)
+
+
+def test_a_rescue_of_version_12_accepts_a_file_with_the_same_users():
+    needs_raft('PBFT has no rescue')
+    with Cluster(1, start=False) as old, Cluster(3, start=False) as new:
+        give_files(old, ROOT + INTERN)
+        give_files(new, ROOT + INTERN)
+        old.nodes[0].start(released('d033241'))
+        old.wait_ready()
+        old.nodes[0].kill()
+        rescue(old.nodes[0].data, new, '--yes')
+        new.start()
+        assert as_root(new.nodes[2], 'ACL', 'USERS') == ['default', 'intern', 'root']
+
+
+def test_no_acl_file_pretends_to_revoke_requirepass():
+    needs_one_program('it accepts these files', since=13)
+    with Cluster(1, env={'REQUIREPASS': 'leaked'}, start=False) as cluster:
+        node, path = cluster.nodes[0], give_files(cluster, 'user default on >other ~* &* +@all\n')[0]
+        cluster.start()
+        with wait_for('the file to be loaded', lambda: as_user(node, 'default', 'other')) as client:
+            for rules in 'reset on >fresh', 'on RESETPASS >fresh', 'on >leaked >fresh <leaked':
+                path.write_text(f'user default {rules} +@all\n')
+                assert 'REQUIREPASS would remain' in expect_error('ERR', retry, client.cmd, 'ACL', 'LOAD')
+                code, said = checked({'ACL_FILE': str(path), 'REQUIREPASS': 'leaked'})
+                assert code == 2 and 'REQUIREPASS would remain' in said and checked({'ACL_FILE': str(path)})[0] == 0, said
+            assert retry(client.cmd, 'ACL', 'SAVE') == retry(client.cmd, 'ACL', 'LOAD') == 'OK'
+        path.write_text('user default reset\nuser root reset on >secret +@all\n')
+        assert checked({'ACL_FILE': str(path), 'REQUIREPASS': 'leaked'})[0] == 0
+        path.write_text('user default reset on >fresh\n')
+        restart(node)
+        assert node.wait(20) == 2 and 'REQUIREPASS would remain' in node.log()

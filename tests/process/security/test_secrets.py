@@ -13,6 +13,7 @@ from traits import traits
 MISTYPED = (
     'ACL SETUSER bob on hunter2', 'ACL SETUSER bob on >my hunter2', 'ACL SETUSER bob >hunter2 +nothing', 'ACL SETUSER bob <hunter2',
     'ACL SETUSER bob (>hunter2', 'acl setuser bob -hunter2', 'ACL SETUSER bob on >hunter2', 'ACL DELUSER default hunter2',
+    'ACL SETUSER bob>hunter2 on', 'ACL SETUSER bob ~*>hunter2', 'ACL SETUSER bob (~*#hunter2 +get)', 'ACL DELUSER bob>hunter2',
     'CONFIG SET requirepass hunter2', 'CONFIG SET hunter2 requirepass', 'CONFIG SET requirepass=hunter2',
     'CONFIG SET requirepass my hunter2 x', 'CLUSTER.ADD redis://:hunter2@127.0.0.1:1', 'AUTH hunter2', 'AUTH hunter2 bob',
     'AUHT hunter2', 'HELLO 3 AUTH hunter2', 'HELLO 3 AUTH hunter2 bob')
@@ -69,6 +70,12 @@ def test_a_mistyped_setting_leaves_no_secret_in_the_error():
             path.write_text(line + os.linesep)
             code, said = checked({'SYNAXIS_CONFIG': str(path)})
             assert code == 2 and 'hunter2' not in said, (line, said)
+        for words in ('server REQUIREPASS=hunter2', 'server redis://:hunter2@127.0.0.1', 'server -requirepass hunter2',
+                      'server --requirepass= hunter2', 'server --requirepass:hunter2', 'server --config REQUIREPASS=hunter2',
+                      'REQUIREPASS=hunter2 server', 'redis://:hunter2@127.0.0.1'):
+            done = subprocess.run([BINARY, *words.split(), '--check-config'], env={}, text=True, capture_output=True,
+                                  check=False, timeout=30 * SLOW)
+            assert done.returncode == 2 and done.stderr and 'hunter2' not in done.stdout + done.stderr, done
         for word in 'hunter2', '+hunter2', '-hunter2', '%hunter2':
             path.write_text(f'user ann on >my {word}\n')
             code, said = checked({'ACL_FILE': str(path)})

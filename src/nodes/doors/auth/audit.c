@@ -91,10 +91,16 @@ bool audit_is_secret_setting(const struct call *c, uint32_t i)
     return sets && !is_public_setting(c->argv[i - i % 2]);
 }
 
-/* Returns true if the argument is an ACL rule that contains a secret: `>password`, `<password`, `#hash` or `!hash`. */
-static bool is_secret(const struct command *cmd, slice_t arg)
+/* Returns the position at which the secret of an ACL rule begins, or else the argument's length. A secret follows one
+ * of the characters > < # and !, which is in the middle of an argument if the space before it was forgotten. */
+static size_t find_secret(const struct command *cmd, slice_t arg)
 {
-    return cmd->flags & CMD_SECRETS && arg.len > 1 && strchr("><#!", arg.ptr[0]) != NULL && arg.ptr[0] != '\0';
+    for (size_t i = 0; cmd->flags & CMD_SECRETS && i < arg.len; i++) {
+        if (arg.ptr[i] != '\0' && strchr("><#!", arg.ptr[i]) != NULL) {
+            return i + 1;
+        }
+    }
+    return arg.len;
 }
 
 void audit_what(struct buf *b, const struct call *c)
@@ -106,8 +112,9 @@ void audit_what(struct buf *b, const struct call *c)
             buf_append_str(b, "...");
             return;
         }
-        if (is_secret(c->cmd, c->argv[i])) {
-            buf_put_u8(b, c->argv[i].ptr[0]);
+        size_t secret_at = find_secret(c->cmd, c->argv[i]);
+        if (secret_at < c->argv[i].len) {
+            put_arg(b, slice_of(c->argv[i].ptr, secret_at));
             buf_append_str(b, "***");
         } else if (audit_is_secret_setting(c, i)) {
             buf_append_str(b, "***");

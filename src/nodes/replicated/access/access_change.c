@@ -255,17 +255,23 @@ static void refuse_file_rule(struct access_change *x, uint32_t number, uint32_t 
 static void apply_line(struct access_change *x, uint32_t number, slice_t name, slice_t rest)
 {
     struct access_user u, before;
-    bool refused = false;
+    bool refused = false, removes_password = false;
     uint32_t position = 2;
     access_user_init(&u);
     load_current_user(&before, &x->table, name);
     for (slice_t w; (w = access_next_token(&rest)).len > 0 && !slice_eq(w, SLICE_LIT("#"));) {
         const char *why = apply(x, &u, &before.passwords, w);
         position++;
+        removes_password |= slice_ieq(w, "reset") || slice_ieq(w, "resetpass") || w.ptr[0] == '<' || w.ptr[0] == '!';
         if (why == access_unknown_command || (why != NULL && !refused)) {
             refuse_file_rule(x, number, position, w, why);
             refused = refused || why != access_unknown_command;
         }
+    }
+    if (x->has_requirepass && removes_password && u.on && slice_eq(name, SLICE_LIT("default"))) {
+        put_place(x, number);
+        buf_append_str(&x->error, ": REQUIREPASS would remain a password of user default: change or unset that setting "
+                                  "on all nodes, or delete the rules reset, resetpass, < and ! from this line. ");
     }
     put_user(x, name, &u);
     access_user_fini(&before);
@@ -368,17 +374,19 @@ static void parse_file(struct access_change *x)
 static void record_file(struct access_change *x)
 {
     struct reader r = reader_of(buf_slice(&x->args));
-    struct buf fingerprint = {0}, name = {0};
-    access_text_fingerprint(reader_bytes(&r), &fingerprint);
+    struct buf fingerprint = {0};
+    slice_t text = reader_bytes(&r);
+    if (x->must_match && !access_text_matches(text, &x->table)) {
+        buf_append_str(&x->error, "the file differs from the cluster's users");
+        return;
+    }
+    access_text_fingerprint(text, &fingerprint);
     if (x->kind == CHANGE_SAVED) {
-        buf_append_str(&name, ACCESS_ROW_SAVED_BY);
-        buf_append_slice(&name, reader_bytes(&r));
-        access_table_put(&x->puts, buf_slice(&name), buf_slice(&fingerprint));
+        access_table_put(&x->puts, reader_bytes(&r), buf_slice(&fingerprint));
     }
     access_table_put(&x->puts, slice_str(x->kind == CHANGE_SAVED ? ACCESS_ROW_SAVED : ACCESS_ROW_LOADED),
                      buf_slice(&fingerprint));
     buf_fini(&fingerprint);
-    buf_fini(&name);
 }
 
 /* --- Public functions */
@@ -445,10 +453,41 @@ void access_change_fini(struct access_change *x)
     buf_fini(&x->error);
 }
 
-bool access_text_check(slice_t text, const char *path, struct buf *why)
+bool access_text_matches(slice_t text, const struct access_table *t)
 {
     struct access_catalogue *c = access_catalogue_new();
-    struct access_change x = {.kind = CHANGE_ALL, .dry_run = true, .catalogue = c};
+    struct access_change x = {.kind = CHANGE_ALL, .catalogue = c};
+    for (uint32_t i = 0; i < t->n; i++) {
+        if (!access_has_blanks(buf_slice(&t->rows[i].name))) {
+            access_table_put(&x.table, buf_slice(&t->rows[i].name), buf_slice(&t->rows[i].line));
+        }
+    }
+    buf_put_bytes(&x.args, text);
+    access_change_compute(&x);
+    /* A file without user default gives that user its initial rules, so dropping such a row changes nothing. */
+    const struct access_row *row = access_table_find(t, SLICE_LIT("default"));
+    if (row != NULL && slice_eq(access_row_rules(row), slice_str(access_default_line))) {
+        access_table_put(&x.drops, SLICE_LIT("default"), SLICE_NONE);
+    }
+    bool matches = x.error.len == 0 && x.puts.n + x.drops.n == 0;
+    access_change_fini(&x);
+    free(c);
+    return matches;
+}
+
+bool access_table_records(const struct access_table *t, slice_t fingerprint)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < t->n && !found; i++) {
+        found = slice_eq(buf_slice(&t->rows[i].line), fingerprint);
+    }
+    return found;
+}
+
+bool access_text_check(slice_t text, const char *path, bool has_requirepass, struct buf *why)
+{
+    struct access_catalogue *c = access_catalogue_new();
+    struct access_change x = {.kind = CHANGE_ALL, .dry_run = true, .has_requirepass = has_requirepass, .catalogue = c};
     buf_append_str(&x.file, path);
     buf_put_bytes(&x.args, text);
     access_change_compute(&x);

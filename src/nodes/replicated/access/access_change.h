@@ -11,12 +11,13 @@ enum change_kind {
     CHANGE_SET,    /* ACL SETUSER: a user name, followed by rules */
     CHANGE_DELETE, /* ACL DELUSER: user names */
     CHANGE_ALL,    /* the text of an ACL file, which replaces all users */
-    CHANGE_SAVED   /* the text of an ACL file that a node has saved, followed by that node's name */
+    CHANGE_SAVED   /* the text of an ACL file that a node has saved, followed by the name of that node's row */
 };
 
 /* From FEATURE_REVOKED_PASSWORDS on, the table also has rows with the fingerprints of ACL files: of the one that was
  * last loaded, of the one that was last saved, and of the one that each node has saved since the load. Their names
- * contain a space, which those of users cannot. */
+ * contain a space, which those of users cannot. A node is named with its cluster's ID, because a restored cluster keeps
+ * the rows, and its nodes may have the old names but not the files that those nodes saved. */
 #define ACCESS_ROW_LOADED "last loaded"
 #define ACCESS_ROW_SAVED "last saved"
 #define ACCESS_ROW_SAVED_BY "saved by "
@@ -33,6 +34,8 @@ struct access_change {
     bool dry_run;         /* only validates the rules, and computes no slow hash */
     bool marks_creations; /* The cluster has FEATURE_USER_CREATIONS. */
     bool records_files;   /* The cluster has FEATURE_REVOKED_PASSWORDS. */
+    bool has_requirepass; /* For CHANGE_ALL: the node has REQUIREPASS, which the file must not seem to revoke. */
+    bool must_match;      /* For CHANGE_SAVED: it is an error if the file does not have exactly the table's users. */
     uint8_t entropy[32];  /* random bytes from which salts are derived */
     /* The number of salts that have been derived. */
     uint32_t salts;
@@ -60,7 +63,13 @@ void access_change_fini(struct access_change *x);
 
 /* Returns true if `text` is a valid ACL file. Otherwise it writes the errors, which mention `path`, to the empty buffer
  * `why`. */
-bool access_text_check(slice_t text, const char *path, struct buf *why);
+bool access_text_check(slice_t text, const char *path, bool has_requirepass, struct buf *why);
+
+/* Returns true if loading the ACL file would change no user of `t`. It is slow, because it checks the passwords. */
+bool access_text_matches(slice_t text, const struct access_table *t);
+
+/* Returns true if any row of `t` records a file with this fingerprint. */
+bool access_table_records(const struct access_table *t, slice_t fingerprint);
 
 /* Returns true if a valid ACL file lets clients run dangerous commands without a password. That includes a file that
  * does not mention user default, who then has all rights and no password. */
