@@ -80,9 +80,13 @@ static bool set_text(struct loading *l, enum setting s, slice_t value, enum sett
         buf_append_slice(&v->typed, letters ? value : SLICE_NONE); /* 3d04532 took no other words */
         value = choice;
     }
-    if (source != FROM_DEFAULT && source == v->source && l->prefixed == v->prefixed && !slice_eq(value, buf_slice(&v->text))) {
-        config_warn_of_repeat(l, info->name, where);
+    if (source != FROM_DEFAULT && source == v->source && l->prefixed == v->prefixed && !slice_eq(value, buf_slice(&v->text)) && !v->bad &&
+        !(source == FROM_FILE && l->is_from_init[s])) {
+        config_refuse_repeat(l, info->name, where);
+        v->bad = true;
+        return false;
     }
+    l->is_from_init[s] = l->in_init_block;
     buf_clear(&v->text);
     buf_append_slice(&v->text, value);
     buf_put_u8(&v->text, 0);
@@ -283,7 +287,8 @@ static void load_flags(struct loading *l, bool early)
             if (early) {
                 l->file = value;
             } else if (strcmp(value, l->file) != 0) {
-                config_warn_of_repeat(l, "--config", "flag");
+                config_refuse_repeat(l, "--config", "flag");
+                config_end_fault(l->error);
             }
         } else if (!early && !set_flag(l, name, value)) {
             config_end_fault(l->error);

@@ -186,6 +186,12 @@ static bool check_pairs(struct config *c, struct buf *error)
         return false;
     }
     if (number(c, SETTING_STATE_STORE) == 0 && !empty(c, SETTING_REDIS_URL)) {
+        const struct setting_value *url = &c->values[SETTING_REDIS_URL];
+        bool may_be_foreign = url->source == FROM_ENVIRONMENT && !url->prefixed; /* Applications use this variable too. */
+        if (!config_is_set(c, SETTING_STATE_STORE) && !may_be_foreign && !c->is_gateway) {
+            buf_append_str(error, "REDIS_URL is ambiguous without STATE_STORE: write STATE_STORE=embedded for DATA_DIR, or STATE_STORE=redis");
+            return false;
+        }
         buf_append_str(&c->warnings, "REDIS_URL is not used: this node's state is in DATA_DIR. STATE_STORE=redis puts it into that Redis\n");
     }
     return true;

@@ -11,6 +11,8 @@ struct loading {
     struct buf *error;
     const char *file; /* the one of --config */
     bool prefixed;    /* the variable that is read begins with SYNAXIS_ */
+    /* These say whether the current line, and each setting's value, are in the part of the file that `synaxis init` wrote. */
+    bool in_init_block, is_from_init[SETTING_COUNT];
 };
 
 /* Ends the sentence of a fault, so that the next one has a line of its own. */
@@ -23,8 +25,8 @@ void config_suggest_number(const struct config *c, enum setting s, uint64_t valu
 void config_suggest(const struct config *c, enum setting s, slice_t given, struct buf *error);
 
 /* config_warn.c. */
-/* Adds a warning that a value has replaced a different one from the same source. It shows neither value. */
-void config_warn_of_repeat(struct loading *l, const char *name, const char *where);
+/* Appends the error that one source has two different values for `name`. It shows neither value. */
+void config_refuse_repeat(struct loading *l, const char *name, const char *where);
 /* Returns true, with an error that says how to write it, if the valid `value` can be read in two ways. */
 bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, const char *where);
 

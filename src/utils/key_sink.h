@@ -9,6 +9,8 @@ struct key_sink {
     bool (*selects)(void *arg, uint32_t database, slice_t name);
     /* Takes the file's next bytes. Returns false if it has reported a failure. */
     bool (*write)(void *arg, slice_t bytes);
+    /* Receives the name of each topic and held lock, which the file cannot have. `reason` says which it is. */
+    void (*omit)(void *arg, uint32_t database, slice_t name, const char *reason);
     void *arg;
     int64_t database; /* the only database that has selected keys, or a negative number for all */
 };

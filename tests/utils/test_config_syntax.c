@@ -364,6 +364,11 @@ static void append_flag(struct buf *out, const struct setting_info *s, unsigned 
     buf_put_u8(out, which == 0 ? ' ' : 0);
 }
 
+static bool has_error(const char *text)
+{
+    return error.len > 0 && memmem(error.ptr, error.len, text, strlen(text)) != NULL;
+}
+
 static void no_setting_drops_a_value_silently(void **state)
 {
     (void)state;
@@ -376,25 +381,41 @@ static void no_setting_drops_a_value_silently(void **state)
         struct buf flags = {0};
         append_flag(&flags, &setting_table[i], 0);
         append_flag(&flags, &setting_table[i], 1);
-        load((const char *)flags.ptr, files);
-        if (!warns("(flag) is given more than once") || warns("hunter")) {
-            fail_msg("wrong warnings for %s", (const char *)flags.ptr);
+        if (load((const char *)flags.ptr, files) || !has_error("(flag) is given more than once") ||
+            has_error("hunter")) {
+            fail_msg("wrong errors for %s", (const char *)flags.ptr);
         }
         buf_fini(&flags);
     }
 }
 
-static void only_a_conflict_within_one_source_gets_a_warning(void **state)
+static void only_a_conflict_within_one_source_is_refused(void **state)
 {
     (void)state;
     const struct fake_file files[] = {
         {"one", "LOCK_TTL=1s\n", 0}, {"two", "LOCK_TTL=1s\nSYNAXIS_LOCK_TTL=2s\n", 0}, {0}};
-    assert_true(load("--config two", files) && warns("LOCK_TTL (file, line 2) is given more than once"));
-    assert_true(load("--config two --config one", files) && warns("--config (flag) is given more than once"));
-    assert_true(load("| REQUIREPASS=a REQUIREPASS_FILE=one", files) && warns("REQUIREPASS (environment) is given"));
+    assert_true(!load("--config two", files) && has_error("LOCK_TTL (file, line 2) is given more than once"));
+    assert_true(!load("--config two --config one", files) && has_error("--config (flag) is given more than once"));
+    assert_true(!load("| REQUIREPASS=a REQUIREPASS_FILE=one", files) &&
+                has_error("REQUIREPASS (environment) is given"));
     assert_true(
         load("--config one --lock-ttl 4s --lock-ttl 4s | SYNAXIS_CONFIG=two LOCK_TTL=2s SYNAXIS_LOCK_TTL=3s", files));
-    assert_false(warns("more than once"));
+}
+
+#define INIT_BLOCK(lines) "# BEGIN synaxis init. Put your own after END.\n" lines "# END synaxis init\n"
+
+static void only_the_lines_of_init_can_be_overridden(void **state)
+{
+    (void)state;
+    const struct fake_file files[] = {{"after", INIT_BLOCK("LOCK_TTL=1s\nLOCK_TTL=2s\n") "LOCK_TTL=3s\n", 0},
+                                      {"twice", INIT_BLOCK("LOCK_TTL=1s\n") "LOCK_TTL=2s\nLOCK_TTL=3s\n", 0},
+                                      {"before", "LOCK_TTL=1s\n" INIT_BLOCK("LOCK_TTL=2s\n"), 0},
+                                      {0}};
+    assert_true(load("--config after", files));
+    assert_int_equal(config_number(&c, SETTING_LOCK_TTL), 3000);
+    assert_int_equal(c.warnings.len, 0);
+    assert_true(!load("--config twice", files) && has_error("LOCK_TTL (file, line 5) is given more than once"));
+    assert_true(!load("--config before", files) && has_error("LOCK_TTL (file, line 3) is given more than once"));
 }
 
 static void every_duration_refuses_a_capital_m(void **state)
@@ -423,7 +444,8 @@ int main(void)
         cmocka_unit_test(likely_mistakes_are_not_accepted_silently),
         cmocka_unit_test(the_log_has_units),
         cmocka_unit_test(no_setting_drops_a_value_silently),
-        cmocka_unit_test(only_a_conflict_within_one_source_gets_a_warning),
+        cmocka_unit_test(only_a_conflict_within_one_source_is_refused),
+        cmocka_unit_test(only_the_lines_of_init_can_be_overridden),
         cmocka_unit_test(every_duration_refuses_a_capital_m),
     };
     return cmocka_run_group_tests(tests, NULL, finish);

@@ -125,13 +125,32 @@ static int open_base(struct backup *b, slice_t settings)
     return is_open ? CLI_OK : write_failed(b);
 }
 
+static bool is_pbft(slice_t settings_reply)
+{
+    static const char LINE[] = "CONSENSUS_TYPE=pbft\n";
+    struct resp_value v;
+    return resp_map_get(settings_reply, "settings", &v) && memmem(v.str.ptr, v.str.len, LINE, sizeof LINE - 1) != NULL;
+}
+
+/* Asks for the cluster's settings. Under PBFT, enough addresses turn verification on, which then covers this reply. */
+static int ask_settings(struct backup *b, slice_t *reply)
+{
+    struct backup_source *from = &b->source;
+    struct words w = WORDS("CLUSTER.BACKUP", "SETTINGS");
+    int code = backup_source_ask(from, &w, reply);
+    if (code == CLI_OK && from->quorum == NULL && from->client->n_endpoints >= QUORUM_NODES_MIN && is_pbft(*reply)) {
+        code = quorum_open(b->c, from->client, &from->quorum);
+        code = code == CLI_OK ? backup_source_ask(from, &w, reply) : code;
+    }
+    return code;
+}
+
 /* Reads the cluster's settings, and opens the file, whose name may depend on them. */
 static int begin_backup(struct backup *b)
 {
     struct resp_value groups, version, settings, members;
     slice_t reply;
-    struct words w = WORDS("CLUSTER.BACKUP", "SETTINGS");
-    int code = backup_source_ask(&b->source, &w, &reply);
+    int code = ask_settings(b, &reply);
     if (code != CLI_OK) {
         return code;
     }
@@ -144,14 +163,13 @@ static int begin_backup(struct backup *b)
     b->version = (uint32_t)version.num;
     buf_append_slice(&b->settings, settings.str);
     buf_append_slice(&b->members, members.str);
-    const char PBFT[] = "CONSENSUS_TYPE=pbft\n";
-    b->pbft = memmem(settings.str.ptr, settings.str.len, PBFT, sizeof PBFT - 1) != NULL;
+    b->pbft = is_pbft(reply);
     if (b->c->opt.verify && !b->pbft) {
         fputs("synaxis: backup: --verify needs a PBFT cluster, and this one uses Raft: leave it out\n", b->c->err);
         return CLI_USAGE;
     }
-    if (b->pbft && !b->c->opt.verify && !b->c->opt.quiet) {
-        fputs("synaxis: backup: this backup trusts one node; use --verify with all nodes in --nodes\n", b->c->err);
+    if (b->pbft && b->source.quorum == NULL) {
+        fputs("synaxis: backup: this backup trusts one node; to verify it, list all nodes in --nodes\n", b->c->err);
     }
     b->snapshots = xcalloc(b->groups, sizeof *b->snapshots);
     return b->base_path != NULL ? open_base(b, reply) : backup_target_open(b->c, reply, &b->directory, &b->file);

@@ -65,8 +65,9 @@ static int current_index(const struct backup_source *from, uint64_t *index)
         }
     }
     if (count < needed) {
-        fprintf(from->c->err, "synaxis: backup: --verify needs replies from %u nodes, and got %u; see synaxis status\n",
-                needed, count);
+        fprintf(from->c->err,
+                "synaxis: backup: verification needs replies from %u nodes, and got %u; see synaxis status\n", needed,
+                count);
         return CLI_NO_QUORUM;
     }
     qsort(indexes, count, sizeof *indexes, compare_indexes);
@@ -90,7 +91,7 @@ static int wait_for_manifest(const struct backup_source *from, uint64_t index, s
     struct resp_value v = resp_first_value(reply);
     if (v.type != RT_BULK || v.str.len <= HEADER_BYTES || v.str.len % SHA256_DIGEST_LENGTH != 0 ||
         v.str.len > BACKUP_DATA_MAX) {
-        fprintf(from->c->err, "synaxis: backup: the node sent a malformed manifest; try --verify with all nodes\n");
+        fprintf(from->c->err, "synaxis: backup: the node sent a malformed manifest; list all nodes in --nodes\n");
         return CLI_FAILED;
     }
     buf_clear(manifest);

@@ -10,8 +10,6 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-enum { NODES_MIN = 4 };
-
 enum member_state { MEMBER_PENDING, MEMBER_FAILED, MEMBER_REPLIED, MEMBER_COUNTED };
 
 struct member {
@@ -101,11 +99,11 @@ static bool start_members(struct quorum *q, const struct resp_client *client)
 
 int quorum_open(struct cli *c, const struct resp_client *client, struct quorum **out)
 {
-    if (client->n_endpoints < NODES_MIN) {
+    if (client->n_endpoints < QUORUM_NODES_MIN) {
         fprintf(c->err,
                 "synaxis: %s: --verify needs the addresses of all nodes of a PBFT cluster, at least %d, and has %u\n"
                 "  List them with --nodes or SYNAXIS_NODES.\n",
-                c->command->path, NODES_MIN, client->n_endpoints);
+                c->command->path, QUORUM_NODES_MIN, client->n_endpoints);
         return CLI_USAGE;
     }
     struct quorum *q = xcalloc(1, sizeof *q + client->n_endpoints * sizeof q->members[0]);

@@ -8,6 +8,9 @@
 
 #include "cli/cli_ask.h"
 
+/* The smallest PBFT cluster that tolerates a lying node. */
+enum { QUORUM_NODES_MIN = 4 };
+
 /* The connections to all nodes, each with a thread of its own. */
 struct quorum;
 

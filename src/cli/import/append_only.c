@@ -199,7 +199,7 @@ struct log_check {
     struct snapshot *snapshot;
     /* The offset after the latest command that has left no transaction open. */
     off_t complete;
-    bool in_transaction, has_swaps, has_select;
+    bool in_transaction, has_swaps, has_select, has_functions;
     bool is_named[MAPPED_DATABASES]; /* by SELECT or SWAPDB, or as the default */
     /* For each database, the number that its keys had before the first SWAPDB. */
     struct database_map origins;
@@ -218,6 +218,7 @@ static bool note_command(void *arg, slice_t *argv, uint32_t argc, off_t end)
     c->has_select |= slice_ieq(argv[0], "SELECT");
     c->is_named[0] |= !c->has_select;
     c->has_swaps |= swaps;
+    c->has_functions |= slice_ieq(argv[0], "FUNCTION");
     c->in_transaction = slice_ieq(argv[0], "MULTI") || (c->in_transaction && !slice_ieq(argv[0], "EXEC"));
     if (!c->in_transaction) {
         c->complete = end;
@@ -288,6 +289,9 @@ bool append_only_check(struct snapshot *s)
         if (file->is_append_only) {
             check_commands(&c, file, i + 1 == s->files.n);
         }
+    }
+    if (c.has_functions) {
+        import_report_left_out(report, NULL, "the source has run FUNCTION; functions are not copied");
     }
     for (uint32_t i = 0; i < MAPPED_DATABASES; i++) {
         uint64_t to = import_target_database(s->im, i); /* No swap is applied yet. */

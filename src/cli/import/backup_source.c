@@ -52,13 +52,22 @@ static bool write_bytes(void *arg, slice_t bytes)
     return import_write_at(v->file.fd, &v->size, bytes) || import_stop_at_temporary_file(&v->im->report);
 }
 
+static void report_omission(void *arg, uint32_t database, slice_t name, const char *reason)
+{
+    struct import *im = ((struct conversion *)arg)->im;
+    if (import_selects(im, database, name)) {
+        im->report.database = database;
+        import_report_key(&im->report, OUTCOME_LEFT_OUT, name, reason);
+    }
+}
+
 bool import_convert_backup(struct import *im)
 {
     const struct cli *c = im->report.cli;
     struct input_files *files = &im->file->files;
     struct conversion v = {.im = im, .file.fd = import_temporary_file()};
     struct restore_options options = {.source = c->argv[0], .check = true};
-    struct key_sink sink = {select_key, write_bytes, &v, im->source_database};
+    struct key_sink sink = {select_key, write_bytes, report_omission, &v, im->source_database};
     struct buf report = {0}, error = {0};
     if (v.file.fd < 0) {
         return import_stop_at_temporary_file(&im->report);

@@ -246,7 +246,13 @@ static bool check_settings(const struct init *in, const struct machine *m)
     struct buf text = {0}, why = {0};
     struct config config;
     char *const flags[] = {"--config", COMMON_FILE};
-    render(in, m, TEMPLATE(synaxis_conf), &text);
+    /* The common settings may override the template's, but not each other. */
+    struct init without_common = *in;
+    without_common.common = (struct buf){0};
+    buf_append_str(&text, "# BEGIN synaxis init\n");
+    render(&without_common, m, TEMPLATE(synaxis_conf), &text);
+    buf_append_str(&text, "# END synaxis init\n");
+    buf_append_slice(&text, buf_slice(&in->common));
     struct config_input input = {.argc = 2, .argv = flags, .read_file = read_rendered, .arg = &text};
     if (config_load(&config, &input, &why) && (config_number(&config, SETTING_RESP_PORT) != INIT_RESP_PORT ||
                                                config_number(&config, SETTING_PEER_PORT) != INIT_PEER_PORT ||

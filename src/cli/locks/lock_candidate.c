@@ -137,6 +137,11 @@ static bool continues_after_refusal(struct lock_candidate *l, struct attempt *a)
     begin_request(l, a);
     if (slice_ieq(word, "LOCKED") && !a->is_waiting) {
         announce_wait(l->c, resp_first_value(reply).str);
+        if (a->awaits_owner && !l->c->opt.quiet) {
+            fputs("  If this run is nested in the holder, it needs the holder's variable " HELD_LOCKS
+                  ", which sudo, ssh and env -i drop.\n",
+                  l->c->err);
+        }
         a->is_waiting = true;
         return true;
     }
@@ -148,7 +153,7 @@ static bool continues_after_refusal(struct lock_candidate *l, struct attempt *a)
     return withdrawn || slice_ieq(word, "STALE") || (slice_ieq(word, "TIMEOUT") && !l->c->opt.wait_given);
 }
 
-/* Sets *nested if an enclosing run holds the lock, for which this one would wait for ever. Returns an exit code. */
+/* Sets *nested if an enclosing run holds the lock for the same owner. Returns an exit code. */
 static int check_nesting(const struct lock_candidate *l, bool *nested)
 {
     char entry[LIMIT_NAME_BYTES + 64], token[24];
@@ -165,7 +170,9 @@ static int check_nesting(const struct lock_candidate *l, bool *nested)
     resp_take_array(&r);
     for (slice_t holder; (holder = resp_take_value(&r)).len > 0 && copy_id(holder, "token", token, sizeof token);) {
         snprintf(entry, sizeof entry, HELD_LOCK_FORMAT, token, l->resource);
-        *nested |= strstr(held, entry) != NULL;
+        struct resp_value owner;
+        *nested |= strstr(held, entry) != NULL && resp_map_get(holder, "owner", &owner) &&
+                   slice_eq(owner.str, slice_str(l->owner));
     }
     return code;
 }

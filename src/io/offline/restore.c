@@ -207,8 +207,9 @@ static void print_result(const struct restore *r)
         buf_append_str(r->report, "promote the standby on the other machines in the same way, then start all nodes\n");
         return;
     }
-    buf_printf(r->report, "restore the other nodes %s with --cluster-time %llu, then start all\n",
-               r->from_archive ? "to the same instant" : "from the same file", (unsigned long long)r->opt.cluster_time);
+    buf_printf(r->report, "restore the other nodes %s with --cluster-time %llu --lock-pause %llums, then start all\n",
+               r->from_archive ? "to the same instant" : "from the same file", (unsigned long long)r->opt.cluster_time,
+               (unsigned long long)r->opt.lock_pause_ms);
 }
 
 /* Nodes that restore a share each derive the same ID if their shares fit together, and otherwise refuse each other. */

@@ -47,7 +47,7 @@ static const struct fault_model BYZANTINE_FAULTS = {
     .leader_title = "primary",
     .other_layout_text = "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft, set the same NODE_TYPE on all nodes",
     .other_cluster_text = "it belongs to another cluster: restore every node from the same backup, with the same "
-                          "program and the same --cluster-time",
+                          "program, the same --cluster-time and the same --lock-pause (by default LOCK_TTL)",
     .receive = peer_receive_untrusted,
     .snapshot_turn = checkpoint_turn,
     .snapshot_written = checkpoint_on_written,

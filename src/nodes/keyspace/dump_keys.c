@@ -5,6 +5,8 @@
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/host/node_execution.h"
+#include "nodes/lock_manager/group_locks.h"
+#include "nodes/queue_node/group_queue.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/commands/dump/dump.h"
 #include "nodes/service_calls.h"
@@ -17,6 +19,7 @@ struct key_file {
     const struct key_sink *sink;
     struct buf unwritten, *error;
     uint64_t checksum;
+    struct buf omitted_lock; /* the latest one, which may have further holders */
 };
 
 static bool flush(struct key_file *f)
@@ -114,6 +117,37 @@ static bool put_group(struct key_file *f, struct node *n, struct node_group *g, 
     return ok;
 }
 
+static void omit_lock(void *arg, const struct lock_held *held)
+{
+    struct key_file *f = arg;
+    if (!slice_eq(held->resource, buf_slice(&f->omitted_lock))) {
+        f->sink->omit(f->sink->arg, database_of(held->resource), database_name(held->resource),
+                      "it is a lock, which only a restore brings back");
+    }
+    buf_clear(&f->omitted_lock);
+    buf_append_slice(&f->omitted_lock, held->resource);
+}
+
+static bool omit_topic(void *arg, const struct topic_row *row)
+{
+    const struct key_file *f = arg;
+    if (!row->config.stream) {
+        f->sink->omit(f->sink->arg, database_of(row->name), database_name(row->name),
+                      "it is a topic, which only a restore brings back");
+    }
+    return true;
+}
+
+static void omit_locks_and_topics(struct key_file *f, const struct node_group *g)
+{
+    if (lock_machine(g) != NULL) {
+        lock_sm_held(lock_machine(g), omit_lock, f);
+    }
+    if (queue_machine(g) != NULL && queue_machine(g)->topics != NULL) {
+        topics_list(queue_machine(g)->topics, 0, omit_topic, f);
+    }
+}
+
 bool node_dump_keys(struct node *n, uint64_t wall_ms, const struct key_sink *sink, struct buf *error)
 {
     struct key_file f = {.sink = sink, .error = error};
@@ -121,11 +155,13 @@ bool node_dump_keys(struct node *n, uint64_t wall_ms, const struct key_sink *sin
     n->fx = &n->startup_effects; /* The node never takes a step, so these effects are freed with it. */
     rdb_put_header(&f.unwritten, VERSION_REDIS_7_4);
     for (uint32_t i = 0; ok && i < n->opt.groups; i++) {
+        omit_locks_and_topics(&f, &n->groups[i]);
         ok = cache_machine(&n->groups[i]) == NULL || put_group(&f, n, &n->groups[i], wall_ms);
     }
     n->fx = NULL;
     rdb_put_end(&f.unwritten, rdb_checksum(f.checksum, buf_slice(&f.unwritten)));
     ok = ok && flush(&f);
     buf_fini(&f.unwritten);
+    buf_fini(&f.omitted_lock);
     return ok;
 }

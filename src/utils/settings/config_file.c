@@ -5,6 +5,7 @@
  * one at a time. A line that can be read in two ways is refused. */
 #include "utils/config_internal.h"
 
+#include "utils/glob.h"
 #include "utils/log.h"
 #include "utils/settings/redis_conf.h"
 #include "utils/text/text.h"
@@ -100,6 +101,8 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
     char where[32];
     snprintf(where, sizeof where, "file, line %u", number);
     if (line.len == 0 || line.ptr[0] == '#') {
+        l->in_init_block |= glob_match(SLICE_LIT("# BEGIN synaxis init*"), line);
+        l->in_init_block &= !slice_eq(line, SLICE_LIT("# END synaxis init"));
         return true;
     }
     bool prefixed = strip_prefix(&line);

@@ -51,9 +51,9 @@ static bool looks_like_seconds(const struct setting_info *info, uint64_t number)
            ((number < usual && (number < 1000 || number % 500 != 0)) || units_is_round_in_seconds(number));
 }
 
-void config_warn_of_repeat(struct loading *l, const char *name, const char *where)
+void config_refuse_repeat(struct loading *l, const char *name, const char *where)
 {
-    buf_printf(&l->c->warnings, "%s (%s) is given more than once: only the last value is used\n", name, where);
+    buf_printf(l->error, "%s (%s) is given more than once, with different values: give only one", name, where);
 }
 
 bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, const char *where)

@@ -104,7 +104,7 @@ def test_a_restored_cluster_survives_restarts_and_fills_an_empty_node():
         nodes, path = cluster.nodes, os.path.join(cluster.base, 'backup')
         *restored, empty = nodes
         messages = fill_large(speaker(nodes[0]))
-        assert 'trusts one node' in back_up([nodes[2].resp], path)
+        assert 'trusts one node' in back_up([nodes[2].resp], path, '--quiet')
         for round_number in range(2):  # The second round restores a backup of the restored cluster.
             destroy(nodes)
             restore(path, restored)
@@ -212,12 +212,13 @@ def test_verify_ignores_a_node_that_forges_the_snapshot():
         try:
             ports = [forger.server_address[1], *ports_of(nodes[1:])]
             speaker(nodes[1])('SET', 'key', 'old')
-            back_up(ports, path)
+            back_up(ports[:1], path)
             with open(path, 'rb') as stream:
-                assert Forger.PART in stream.read(), 'without --verify the forgery should have succeeded'
+                assert Forger.PART in stream.read(), 'with one address the forgery should have succeeded'
             back_up(ports_of(nodes), path)  # This leaves an older snapshot that the forger could point to.
             speaker(nodes[1])('SET', 'key', 'new')
-            assert 'does not match its digest' in back_up(ports, path, '--verify')
+            for options in ['--verify'], []:
+                assert 'does not match its digest' in back_up(ports, path, *options)
         finally:
             forger.shutdown()
         destroy(nodes)

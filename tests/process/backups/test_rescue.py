@@ -58,6 +58,22 @@ def test_the_survivor_of_three_begins_a_cluster():
         assert say('QUEUE.INFO', 'jobs')['partitions']
 
 
+def test_a_lone_survivor_accepts_writes_once_the_others_are_removed():
+    needs_raft('one node alone proves nothing')
+    with Cluster(3) as old, Cluster(3, start=False) as new:
+        speaker(old.nodes[0])('SET', 'key', 'old')
+        wait_caught_up(old, old.nodes[0])
+        for node in old.nodes:
+            node.kill()
+        rescue(old.nodes[0].data, new, '--yes')
+        survivor = new.nodes[0]
+        survivor.start()
+        wait_for('a leader', lambda: 'once more replicas have joined' in str(survivor.request('GET', '/health')))
+        for node in new.nodes[1:]:
+            tool('cluster', 'remove', node.name, '--nodes', f'127.0.0.1:{survivor.resp}')
+        assert speaker(survivor)('SET', 'key', 'new', 'GET') == 'old'
+
+
 def test_a_lock_pause_protects_a_lock_that_the_survivor_missed() -> None:
     needs_raft('one node alone proves nothing')
     needs_one_program('earlier releases lack --lock-pause')

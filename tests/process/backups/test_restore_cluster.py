@@ -136,6 +136,20 @@ def test_a_node_that_is_restored_again_does_no_harm():
         assert [say('GET', f'key{i}') for i in range(30)] == [str(i) for i in range(30)]
 
 
+def test_nodes_with_different_lock_pauses_name_the_cause():
+    with Cluster(1) as old, Cluster(2, start=False) as new:
+        path, now = backup_of(old), str(int(time.time()))
+        for node, ttl in zip(new.nodes, ('1000ms', '2000ms')):
+            node.env['LOCK_TTL'] = ttl
+            assert f'--cluster-time {now} --lock-pause {ttl}' in tool('restore', path, '--cluster-time', now, env=node.env)
+            node.start()
+        wait_for('the cause', lambda: '--lock-pause (by default LOCK_TTL)' in new.nodes[0].log(), 40)
+        for node in new.nodes:
+            wipe(node)
+            tool('restore', path, '--cluster-time', now, '--lock-pause', '1000ms', env=node.env)
+        new.start()
+
+
 def test_the_cluster_waits_for_a_node_that_was_not_restored():
     with Cluster(1, env={'GROUPS': '6'}) as old, Cluster(3, start=False) as new:
         speaker(old.nodes[0])('SET', 'key', 'value')

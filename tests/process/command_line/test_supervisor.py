@@ -225,12 +225,22 @@ def test_a_second_run_of_an_owner_waits_unless_it_is_nested():
                                    env={**environment(cluster), 'SYNAXIS_HELD_LOCKS': '[1 a]'})
             assert stale.returncode == 4, stale
             with background(cluster, *lock_run('a'), 'echo', 'ran', '2') as second:
-                wait_for('the second run to wait', lambda: 'waiting' in second.text())
+                wait_for('the second run to wait', lambda: 'SYNAXIS_HELD_LOCKS' in second.text())
                 assert not second.jobs('ran')
                 nested.child.stdin.close()
                 assert nested.child.wait(30 * SLOW) == 0 and second.child.wait(30 * SLOW) == 0
                 started(second, 1)
         assert not lock_info(cluster.nodes[0], 'a')['holders']
+
+
+def test_a_nested_run_does_not_enter_the_lock_of_another_owner():
+    with Cluster(1) as cluster:
+        wait_raised(cluster)
+        retry(cluster.nodes[0].client().cmd, 'LOCK.ACQUIRE', 'a', 'SHARED', 'OWNER', 'bob', 'TTL', 600000)
+        shared = 'lock', 'run', 'a', '--mode', 'shared', '--wait', '0', '--owner'
+        for inner, code in ('ann', 0), ('bob', 4):
+            done = synaxis(cluster, *shared, 'ann', '--', PROGRAM, *shared, inner, 'true')
+            assert done.returncode == code, done
 
 
 SLEEPER = "sh -c 'echo ran $$; exec sleep 300'"

@@ -104,7 +104,7 @@ def test_a_refused_run_changes_nothing() -> None:
         for name in (*SECRETS, 'nodes.conf'):
             (s.dir / name).unlink()
             if name == 'nodes.conf':
-                for setting in 'GROUPS=many', 'RESP_PORT=6379':
+                for setting in 'GROUPS=many', 'RESP_PORT=6379', 'DATA_DIR=/a\nDATA_DIR=/b':
                     (s.dir / name).write_text(setting)
                     assert name in s.init('--nodes', 'n3', code=1).stderr
             else:

@@ -106,6 +106,18 @@ def test_only_the_last_file_may_be_truncated():
             assert new.cmd('GET', 'n') == '14'
 
 
+def test_a_logged_function_stops_the_import_before_it_writes():
+    with servers() as (_, cluster, _, new):
+        directory = write_directory(cluster, {'b': commands('SET first 1; FUNCTION LOAD code; SET second 2')})
+        assert '--partial' in run_import(directory, cluster, code=1).stderr
+        new.cmd('SET', 'old', 1)
+        assert 'FUNCTION' in run_import(directory, cluster, '--delete', code=1).stderr
+        assert new.cmd('KEYS', '*') == ['old']
+        new.cmd('DEL', 'old')
+        assert run_import(directory, cluster, '--partial').stderr.count('FUNCTION') == 1
+        assert new.cmd('MGET', 'first', 'second') == ['1', '2']
+
+
 def test_a_lost_reply_repeats_no_command_and_hides_no_error():
     with servers() as (_, cluster, _, new):
         for first, code in (('SET other 1', 0), ('SET jobs 1', 1)):

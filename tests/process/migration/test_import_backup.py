@@ -62,6 +62,22 @@ def test_a_backup_brings_back_every_type() -> None:
         assert 6000 < client.cmd('HTTL', 'fields', 'FIELDS', 1, 'a')[0] < 8000
 
 
+@traits(tier='default')
+def test_topics_and_locks_are_left_out_only_on_request() -> None:
+    with live() as (cluster, client, path):
+        run_lines(client, 'XADD stream 1-1 a 1; SELECT 2; SET key 1; QUEUE.PUBLISH jobs one; '
+                  'LOCK.ACQUIRE report SHARED OWNER ann TTL 600000; LOCK.ACQUIRE report SHARED OWNER bob TTL 600000')
+        before = back_up_and_flush(cluster, client, path)
+        done = run_import(path, cluster, code=1)
+        assert sorted(re.findall(r'left out: db2 "(\w+)"', done.stdout)) == ['jobs', 'report'] and '2 left out' in done.stdout, done
+        assert not contents(client)
+        run_import(path, cluster, '--source-db', '0')
+        run_import(path, cluster, '--match', 'k*')
+        client.cmd('FLUSHALL')
+        assert 'left out: db2 "jobs"' in run_import(path, cluster, '--partial').stdout
+        assert contents(client) == before
+
+
 def test_keys_that_a_client_creates_at_the_last_moment_are_kept() -> None:
     with live() as (cluster, client, path):
         keys = add_one_key_for_each_write_path(client)
@@ -204,7 +220,7 @@ def test_released_backups_are_imported_unless_they_are_damaged_or_too_old() -> N
             run_import(path, cluster, '--until', '1m ago', code=2)
             run_import(path, cluster, code=1, env={'TMPDIR': f'{path}.missing'})
             assert not contents(client)
-            assert import_json(path, cluster)[0]['verified'] > 0
+            assert import_json(path, cluster, '--partial')[0]['verified'] > 0
             client.cmd('FLUSHALL')
         assert 'too old' in run_import(f'{ROOT}/tests/compat/a027c02/streams.backup', cluster, code=65).stderr
 

@@ -73,5 +73,5 @@ def test_every_parser_names_a_repeated_option() -> None:
                       ['--lock-ttl', '1s', 'server', '--LOCK_TTL=2s', '--print-config'],
                       ['sim', '--seed', 1, '--seeds', '2..3', '--list-faults']):
             done = synaxis(cluster, *words)
-            assert done.returncode == (2 if 'version' in words else 0), done
+            assert done.returncode == (0 if 'sim' in words else 2), done
             assert 'more than once' in done.stderr and 'hunter' not in done.stderr, done

@@ -489,11 +489,17 @@ static void replay_publish(struct call *c)
     }
 }
 
+/* In a file, append_only_check has reported the command before anything was written. */
 static void replay_function(struct call *c)
 {
-    import_report_left_out(&c->im->report, NULL, "the source has run FUNCTION %.*s; functions are not copied",
-                           SHOWN(c->argv[1]));
-    import_check_left_out(&c->im->report);
+    struct import_report *report = &c->im->report;
+    if (report->cli->opt.follow) {
+        import_report_left_out(report, NULL, "the source has run FUNCTION %.*s; functions are not copied",
+                               SHOWN(c->argv[1]));
+        if (!report->cli->opt.partial) {
+            import_stop(report, CLI_FAILED, "to go on without functions, start over with --delete --partial");
+        }
+    }
 }
 
 static void refuse_script(struct call *c)

@@ -329,8 +329,9 @@ static void warn_missing_members(struct node *n, uint32_t n_present)
     }
     if (has_restored_share(n)) {
         node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
-                 "waiting for %s: every member must be restored from the same backup, with the same --cluster-time and "
-                 "settings. If the cluster already runs, start this node with an empty data directory instead",
+                 "waiting for %s: every member must be restored from the same backup, with the same --cluster-time, "
+                 "--lock-pause (by default LOCK_TTL) and settings. If the cluster already runs, start this node with "
+                 "an empty data directory instead",
                  names[0] != '\0' ? names : "the other members to reach each other");
         return;
     }
