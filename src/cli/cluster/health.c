@@ -32,6 +32,9 @@ static void describe_silence(const struct member *m, struct buf *out)
     slice_t word = m->attempt != NULL ? resp_error_word(buf_slice(&m->attempt->refusal)) : SLICE_NONE;
     if (word.len > 0 && resp_is_at_maxclients(buf_slice(&m->attempt->refusal))) {
         buf_printf(out, "%s has reached MAXCLIENTS and refuses new clients", m->id);
+    } else if (word.len > 0 &&
+               memmem(m->attempt->refusal.ptr, m->attempt->refusal.len, "ACL_FILE", strlen("ACL_FILE")) != NULL) {
+        buf_printf(out, "%s refuses clients, because its ACL_FILE was neither loaded nor saved", m->id);
     } else if (word.len > 0) {
         bool denied = !resp_worth_retrying(buf_slice(&m->attempt->refusal));
         buf_printf(out, "%s %s", m->id, denied ? "refuses this user or password" : "cannot check logins at present");

@@ -1,6 +1,7 @@
 """What an operator revokes stops working, or the attempt fails visibly."""
 import concurrent.futures
 import pathlib
+import subprocess
 
 from backups.test_replay import address
 from harness import BINARY, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
@@ -280,3 +281,16 @@ def test_no_acl_file_pretends_to_revoke_requirepass():
         path.write_text('user default reset on >fresh\n')
         restart(node)
         assert node.wait(20) == 2 and 'REQUIREPASS would remain' in node.log()
+
+
+def test_status_names_an_edited_acl_file():
+    needs_one_program('it ignores the edit', since=13)
+    with Cluster(3, env={'REQUEST_TIMEOUT': '10min'}, start=False) as cluster:
+        paths = give_files(cluster, ROOT + INTERN)
+        cluster.start()
+        as_root(cluster.nodes[0], 'ACL', 'USERS')
+        paths[2].write_text(ROOT)
+        restart(cluster.nodes[2])
+        command = [BINARY, 'status', '--nodes', ','.join(f'redis://root:secret@127.0.0.1:{node.resp}' for node in cluster.nodes)]
+        wait_for('the reason', lambda: 'n3 refuses clients, because its ACL_FILE' in subprocess.run(
+            command, capture_output=True, text=True, check=False).stdout)

@@ -216,7 +216,10 @@ static bool decide(struct call *c, bool current)
         conn->admission.unmet &= (uint8_t)~met;
         return true;
     }
-    c->again = !awaits_upgrade && hold(c->n, conn, unconfirmed ? UINT64_MAX : SELECT_POLL_MS);
+    /* Only an operator can resolve an edited file, and `synaxis status` must learn the reason before it gives up. */
+    bool awaits_operator =
+        unconfirmed && is_status_command(c) && freshness_is_current(c->n) && access_file_is_edited(c->n);
+    c->again = !awaits_upgrade && !awaits_operator && hold(c->n, conn, unconfirmed ? UINT64_MAX : SELECT_POLL_MS);
     if (c->again) {
         return false;
     }

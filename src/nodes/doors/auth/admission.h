@@ -22,8 +22,8 @@ struct node;
 
 /* The reason that they give while ACL_FILE has an edit that is not in force (access_file_is_edited). */
 #define ADMISSION_FILE_EDITED                                                                                          \
-    "this node's ACL_FILE is not the one that was last loaded or saved: send ACL LOAD to replace the cluster's users " \
-    "with the file's, or ACL SAVE to overwrite the file"
+    "this node's ACL_FILE is not the one that was last loaded or saved: if the file is outdated, send ACL SAVE to "    \
+    "overwrite it; if you have edited it, send ACL LOAD to replace the cluster's users with the file's"
 
 /* Returns why the access rules make the node unready, or NULL if they do not. */
 const char *admission_problem(const struct node *n);
