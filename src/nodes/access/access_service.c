@@ -262,26 +262,31 @@ static void seed_from_file(struct node *n)
 
 /* --- Recording an ACL_FILE that the cluster does not know */
 
-static void finish_record(struct node *n, slice_t error)
+enum { RECORD_RETRY_MS = 1000 };
+
+/* `is_transient` means that the cluster was unavailable, which says nothing about the file. */
+static void finish_record(struct node *n, slice_t error, bool is_transient)
 {
     struct access_node *state = access_node(n);
     if (error.len == 0) {
         state->file_is_accepted = true;
         node_log(n, LOG_INFO, ABOUT(SETTINGS), "recorded ACL_FILE, so that later edits are noticed");
-    } else if (access_file_is_edited(n)) {
+    } else if (!is_transient && access_file_is_edited(n)) {
         node_log(n, LOG_ERROR, ABOUT(SETTINGS), "clients are refused: " ADMISSION_FILE_EDITED);
     } else if (!access_file_is_recorded(n)) {
         node_log(n, LOG_WARN, ABOUT(SETTINGS), "ACL_FILE could not be recorded, which will be retried: %.*s",
                  (int)error.len, (const char *)error.ptr);
     }
-    state->seed_retry_ms = error.len > 0 ? n->now_ms + NEXT_TABLE_MS : 0;
+    state->seed_retry_ms = error.len == 0 ? 0 : n->now_ms + (is_transient ? RECORD_RETRY_MS : NEXT_TABLE_MS);
     state->seeding = false;
 }
 
 static void on_recorded(struct node *n, struct acl_update *e, slice_t error)
 {
     (void)e;
-    finish_record(n, error.len > 3 ? slice_of(error.ptr + 1, error.len - 3) : error);
+    enum error_word word;
+    bool is_transient = error.len > 0 && error_find(error, &word) && word != ERROR_ERR && word != ERROR_LIMIT;
+    finish_record(n, error.len > 3 ? slice_of(error.ptr + 1, error.len - 3) : error, is_transient);
 }
 
 /* Reads ACL_FILE again, because it may have been saved, or edited and loaded, since the start. */
@@ -301,7 +306,7 @@ static void record_file(struct node *n, void *what)
 {
     struct read_job *job = what;
     if (!job->ok) {
-        finish_record(n, buf_slice(&job->why));
+        finish_record(n, buf_slice(&job->why), false);
         return;
     }
     struct acl_update *e = acl_update_for_saved_file(n, buf_slice(&job->text), on_recorded);

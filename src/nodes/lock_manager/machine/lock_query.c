@@ -313,11 +313,12 @@ static void query_waitgraph(const struct lock_sm *sm, uint64_t now, bool dot, ui
     if (n_awaited > 1) {
         qsort((void *)awaited, n_awaited, sizeof *awaited, compare_serials);
     }
-    for (uint32_t i = 0; i < n_awaited && n <= LIMIT_WAITGRAPH_EDGES; i++) {
-        n += put_edges(awaited[i], now, dot, LIMIT_WAITGRAPH_EDGES + 1 - n, &edges);
+    uint32_t max = LIMIT_WAITGRAPH_EDGES + (sm->cluster_version >= FEATURE_WHOLE_LISTINGS);
+    for (uint32_t i = 0; i < n_awaited && n < max; i++) {
+        n += put_edges(awaited[i], now, dot, max - n, &edges);
     }
     free((void *)awaited);
-    if (n > LIMIT_WAITGRAPH_EDGES && sm->cluster_version >= FEATURE_WHOLE_LISTINGS) {
+    if (n > LIMIT_WAITGRAPH_EDGES) {
         resp_error(b, "LIMIT", "the graph has more than %d edges in Raft group %u: LOCK.LIST counts the waiters of each lock, and LOCK.INFO shows them",
                    LIMIT_WAITGRAPH_EDGES, sm->opt.group);
     } else if (dot) {
