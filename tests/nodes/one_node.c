@@ -2,6 +2,7 @@
  * a turn's end after each burst, log writes durable before the next turn. */
 #include "one_node.h"
 
+#include "consensus/pbft/pbft_crypto.h"
 #include "communication/peer_codec.h"
 #include "consensus/protocol.h"
 #include "nodes/access/freshness.h"
@@ -312,6 +313,11 @@ void one_start_on(struct one_node *o, uint32_t members, uint64_t term, const str
         n->members[i].peer_port = (uint16_t)(7380 + i);
         snprintf(n->members[i].name, sizeof n->members[i].name, "n%u", i + 1);
         snprintf(n->members[i].host, sizeof n->members[i].host, "127.0.0.1");
+    }
+    if (protocol != NULL && protocol->is_bft) { /* It only hashes, which needs no keys. */
+        static struct pbft_crypto crypto;
+        crypto = pbft_sodium(NULL);
+        n->crypto = &crypto;
     }
     if (one_options != NULL) {
         one_options(n);

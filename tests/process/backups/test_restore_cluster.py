@@ -203,6 +203,7 @@ def test_a_restored_archive_accepts_no_write_on_one_disk():
         check_waits_for_replicas(new)
 
 
+@traits(tier='extended')
 def test_a_restored_backup_accepts_no_write_on_one_disk():
     with Cluster(1) as old, Cluster(3, start=False) as new:
         speaker(old.nodes[0])('SET', 'key', 'old')
