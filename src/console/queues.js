@@ -63,6 +63,12 @@ const tableRow = (row) =>
     h('td', null, h('a', { href: topicLink(row.topic) }, nameOf(row.topic)), row.stream && [' ', h('span', { class: 'tag' }, 'stream')], row.groups.some(({ paused }) => paused) && [' ', h('span', { class: 'tag warn' }, 'paused')]),
     Object.keys(COLUMNS).map((column) => cell(row, column)));
 
+/** @type {(rows: Row[], column: string, areAll: boolean) => import('./charts.js').Total} */
+function sumOf(rows, column, areAll) {
+  const [value, exactness] = COLUMNS[column];
+  return { value: rows.reduce((sum, row) => sum + value(row), 0), complete: areAll && rows.every((row) => row.exact[exactness]) };
+}
+
 /** @param {string} column */
 const heading = (column) =>
   h('th', { class: column in COLUMNS && 'n', 'aria-sort': column === shown.column && (shown.descending ? 'descending' : 'ascending') }, h('button', { type: 'button', 'aria-label': `Sort by ${column}`, ...act('sort-topics', column) }, column));
@@ -91,7 +97,7 @@ function topicTable(all) {
  * Renders the topics and streams, except for those that libraries keep for themselves.
  * @param {import('./types').Views} now
  */
-function topics({ queues: view, jobs }) {
+function topics({ queues: view, jobs, metrics }) {
   if (!view) {
     return [absent('queues', 'the queues')];
   }
@@ -105,8 +111,10 @@ function topics({ queues: view, jobs }) {
       ]),
     ];
   }
-  // These totals come from the metrics, so they also cover the topics that are not listed.
-  const [waiting, flying, dead] = ['Waiting', 'In flight', 'Dead letters'].map((title) => totalOf('queues', title));
+  // Totals from the metrics also cover the topics that are not listed, but a restricted user may not see the metrics.
+  const [waiting, flying, dead] = metrics
+    ? ['Waiting', 'In flight', 'Dead letters'].map((title) => totalOf('queues', title))
+    : ['Ready', 'In flight', 'Dead'].map((column) => sumOf(listed, column, !truncated));
   /** @param {import('./charts.js').Total} sum */
   const text = ({ value, complete }) => partialCount(value, complete && !view.unseen);
   return [

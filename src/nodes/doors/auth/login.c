@@ -37,7 +37,7 @@ struct login_work {
 };
 
 /* Ends an HTTP connection that has a stream, a blocked request or an upload in progress. Each HTTP request logs in
- * anew, so only these could outlive a revoked password. */
+ * again, so only these could outlive a revoked password. */
 static void end_lasting_request(struct node *n, struct conn *c)
 {
     bool lasts = c->watcher != NULL || c->resp.long_at > 0;

@@ -343,6 +343,7 @@ static uint32_t views_for(struct http_call *h, uint32_t wanted)
     }
     uint32_t first = (uint32_t)__builtin_ctz(requested & ~views);
     const char *command = first < VIEWS_MAX ? view_at(first)->command : "INFO";
+    command = (1u << first) == bit_of(SLICE_LIT("metrics")) ? "INFO and QUEUE.LIST in all databases" : command;
     http_refuse(h, 403, "NOPERM", NULL, "this user may not watch %s: it needs permission to run %s%s",
                 first < VIEWS_MAX ? view_at(first)->name : VIEW_PROTOCOL, command,
                 first < VIEWS_MAX ? "" : " and to read all names");
