@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import time
 
-from harness import Cluster, SLOW, Skip, acquire, expect_error, in_time, needs_one_program, retry, wait_for
+from harness import Cluster, SLOW, Skip, acquire, cluster_version, expect_error, in_time, needs_one_program, retry, wait_for, wait_raised
 from resp import as_map, encode
 
 
@@ -270,6 +270,7 @@ def test_a_repeated_request_is_answered_not_repeated():
 def test_the_limits_on_a_session_ttl_and_on_the_wait_graph():
     """The numbers are those of docs/limits.md."""
     with Cluster(1) as cluster, contextlib.ExitStack() as stack:
+        wait_raised(cluster)
         client = stack.enter_context(cluster.nodes[0].client())
         expect_error('ERR', client.cmd, 'SESSION.CREATE', 'TTL', 99)
         assert retry(client.cmd, 'SESSION.CREATE', 'TTL', 100)
@@ -279,7 +280,10 @@ def test_the_limits_on_a_session_ttl_and_on_the_wait_graph():
             waiter = stack.enter_context(cluster.nodes[0].client())
             waiter.send(encode('LOCK.ACQUIRE', 'busy', 'EXCLUSIVE', 'OWNER', f'writer{number}', 'WAIT', 600000))
         wait_for('all writers to queue', lambda: str(client.cmd('LOCK.INFO', 'busy')).count("'writer") == 41)
-        assert client.cmd('LOCK.WAITGRAPH', 'DOT').count('->') == 10000
+        if cluster_version(cluster.nodes[0]) >= 13:
+            assert '10000 edges' in expect_error('LIMIT', client.cmd, 'LOCK.WAITGRAPH', 'DOT')
+        else:
+            assert client.cmd('LOCK.WAITGRAPH', 'DOT').count('->') == 10000
 
 
 def test_binary_and_awkward_names():

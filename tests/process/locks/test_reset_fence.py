@@ -48,13 +48,13 @@ def test_an_operator_lowers_the_token_of_a_key_and_a_topic():
             lock_out_and_recover(cluster, database, 'key', set_key, 'CACHE.RESETFENCE')
             lock_out_and_recover(cluster, database, 'topic', publish, 'QUEUE.RESETFENCE')
         with cluster.nodes[0].client() as client:
-            retry(client.cmd, 'SET', 'kept', 'value', 'EX', 3600, 'FENCE', 'guard', HUGE)
-            assert retry(client.cmd, 'CACHE.RESETFENCE', 'kept', 'guard', 5) == 1
+            retry(client.cmd, 'SET', 'kept', 'value', 'EX', 3600, 'FENCE', 'external', HUGE)
+            assert retry(client.cmd, 'CACHE.RESETFENCE', 'kept', 'external', 5) == 1
             assert retry(client.cmd, 'GET', 'kept') == 'value' and retry(client.cmd, 'TTL', 'kept') > 0
-            retry(client.cmd, 'SET', 'gone', 'value', 'FENCE', 'guard', HUGE)
+            retry(client.cmd, 'SET', 'gone', 'value', 'FENCE', 'external', HUGE)
             retry(client.cmd, 'DEL', 'gone')
-            assert retry(client.cmd, 'CACHE.RESETFENCE', 'gone', 'guard', 5) == 1
-            assert retry(client.cmd, 'SET', 'gone', 'back', 'NX', 'FENCE', 'guard', 5) == 'OK'
+            assert retry(client.cmd, 'CACHE.RESETFENCE', 'gone', 'external', 5) == 1
+            assert retry(client.cmd, 'SET', 'gone', 'back', 'NX', 'FENCE', 'external', 5) == 'OK'
             assert retry(client.cmd, 'CACHE.RESETFENCE', 'never', 'guard', 5) == 0
             expect_error('NOTOPIC', retry, client.cmd, 'QUEUE.RESETFENCE', 'never', 'guard', 5)
 

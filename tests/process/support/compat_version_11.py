@@ -113,7 +113,7 @@ def fill(say: Say, when: str) -> None:
         say('QUEUE.CREATE', 'stored', 'PARTITIONS', 1)
         say('QUEUE.PUBLISH', 'stored', VALUE)
     for name, size in quotas(when).items():
-        say('CONFIG', 'SET', name, size)
+        say('CONFIG', 'SET', name, f'{size}b')
     fill_keys(say, FULL_OF_KEYS[when], VALUE)
     fill_messages(say, FULL_OF_MESSAGES[when])
     reach_limits(say, when)

@@ -239,8 +239,8 @@ static void reply_queued(struct call *c, struct parked_call *parked)
     static const struct parked_kind kind = {.size = sizeof(struct parked_call), .run = reply_queued};
     struct conn *conn = c->conn;
     bool is_behind = false;
-    bool full = c->slot == conn->first_slot && !c->large && conn->multi_state != NULL &&
-                predict_out_of_memory(c, &is_behind);
+    bool full =
+        c->slot == conn->first_slot && !c->large && conn->multi_state != NULL && predict_out_of_memory(c, &is_behind);
     if (full && !is_behind) {
         call_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
         if (c->n->cluster_version >= FEATURE_TENANTS) {

@@ -251,9 +251,10 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
     const struct access_entry *e = existing_command(x, argv[0]);
     /* Older cluster versions know no such subcommand, and so check SCRIPT itself. */
     bool is_too_new = x->env.version < FEATURE_SCRIPT_CONTROL && argc > 1 && access_controls_scripts(argv[0], argv[1]);
-    /* In older cluster versions, QUEUE.LEAVE and QUEUE.PAUSE have a fixed number of arguments. */
+    /* In older cluster versions, these commands have a fixed number of arguments. */
     bool is_too_long = (x->env.version < FEATURE_DELIVERY_ENDINGS && argc > 6 && slice_ieq(argv[0], "QUEUE.LEAVE")) ||
-                       (x->env.version < FEATURE_TIMED_PAUSES && argc > 4 && slice_ieq(argv[0], "QUEUE.PAUSE"));
+                       (x->env.version < FEATURE_TIMED_PAUSES && argc > 4 && slice_ieq(argv[0], "QUEUE.PAUSE")) ||
+                       (x->env.version < FEATURE_WHOLE_LISTINGS && argc > 1 && slice_ieq(argv[0], "SESSION.LIST"));
     struct access_refusal refusal;
     uint64_t work = (uint64_t)caller->rule_bytes * argc;
     scripts_add_work(v->lua, work);
