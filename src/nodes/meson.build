@@ -56,6 +56,7 @@ service_files += files(
   'base_node/membership/replication_factor.c',
   'base_node/membership/retire_replica.c',
   'base_node/membership/service_layout.c',
+  'base_node/membership/version_floor.c',
   'base_node/membership/zones.c',
   'base_node/observability/console_views.c',
   'base_node/observability/usage_report.c',

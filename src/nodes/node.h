@@ -258,6 +258,7 @@ struct node_options {
     char requirepass_old[256];        /* as good as that one; empty: none */
     char metrics_password[256];       /* METRICS_PASSWORD, or empty. */
     char http_hosts[1024];            /* HTTP_HOSTS, or empty. */
+    char upgrade_without[1024];       /* UPGRADE_WITHOUT, or empty. */
     char peer_secret[256];
     char peer_secret_old[256];        /* for links with nodes that have no other yet (base_node/peers/hello.c) */
     bool certificate_suffices;            /* for a peer without secret and keys: while the cluster changes to TLS or back */

@@ -18,6 +18,7 @@
 #include "nodes/base_node/membership/redundancy.h"
 #include "nodes/base_node/membership/replication_factor.h"
 #include "nodes/base_node/membership/bootstrap.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/base_node/fault_model.h"
 #include "nodes/base_node/gateways/gateway_role.h"
 #include "nodes/base_node/gateways/gateway_table.h"
@@ -140,6 +141,7 @@ struct node {
     struct archive_holds archives;
     struct archive_registry archive_registry;
     struct bootstrap bootstrap;
+    struct version_floor floor;
     struct replication_factor replication;
     struct divergence divergence;
     struct switch_progress switching;

@@ -104,6 +104,7 @@ static void set_credentials(const struct config *c, struct node_options *o)
     snprintf(o->requirepass_old, sizeof o->requirepass_old, "%s", config_text(c, SETTING_REQUIREPASS_OLD));
     snprintf(o->metrics_password, sizeof o->metrics_password, "%s", config_text(c, SETTING_METRICS_PASSWORD));
     snprintf(o->http_hosts, sizeof o->http_hosts, "%s", config_text(c, SETTING_HTTP_HOSTS));
+    snprintf(o->upgrade_without, sizeof o->upgrade_without, "%s", config_text(c, SETTING_UPGRADE_WITHOUT));
     snprintf(o->peer_secret, sizeof o->peer_secret, "%s", config_text(c, SETTING_PEER_SECRET));
     snprintf(o->peer_secret_old, sizeof o->peer_secret_old, "%s", config_text(c, SETTING_PEER_SECRET_OLD));
     o->certificate_suffices = config_number(c, SETTING_TLS_PLAIN) & 2;

@@ -164,6 +164,9 @@ enum {
     FEATURE_FITTING_MEMORY = 13,     /* QUEUE_MEMORY and LOCK_MEMORY have defaults that fit beside the keys. */
     FEATURE_WHOLE_LISTINGS = 13,     /* Too long a LOCK.WAITGRAPH or SESSION.LIST fails, and the latter has AFTER. */
     CLUSTER_VERSION_NEWEST = 13,
+    /* The lowest version at which this release serves clients and links with peers. Older data is raised to it first
+     * (base_node/membership/version_floor.h). */
+    CLUSTER_VERSION_FLOOR = CLUSTER_VERSION_NEWEST - 1,
 };
 
 #endif
