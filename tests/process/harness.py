@@ -69,8 +69,8 @@ class Skip(Exception):
     """Raised by a test that cannot run here; its text says why."""
 
 
-def needs_one_program(why, since=9):
-    """Skips the test beside a release whose cluster version is below `since`."""
+def needs_one_program(why, since=float('inf')):
+    """Skips the test beside a release whose cluster version is below `since`, and by default beside any release."""
     if BESIDE and _version_of(BESIDE) < since:
         raise Skip(f'an earlier release takes part: {why}')
 
@@ -144,7 +144,6 @@ def _version_of(release):
 
 
 BESIDE_LEGACY = bool(BESIDE) and _version_of(BESIDE) < 8  # The clusters serve their clients through src/nodes/legacy/.
-ANY_RELEASE = float('inf')
 
 
 def wait_raised(cluster):

@@ -7,7 +7,7 @@ import re
 import shlex
 
 from cache_script import SCENARIOS
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, wait_for
+from harness import CALM, SLOW, Cluster, expect_error, wait_for
 from resp import Client, as_map, encode
 from streams_compare import Redis, differences, documented, steps_of
 from test_cache_coherence import BACK
@@ -124,7 +124,6 @@ def differs(step, theirs, ours):
 
 
 def compare(proto, env=None):
-    needs_one_program('test_old_version.py pins its replies')
     wrong, steps = [], 0
     with Redis() as redis, Cluster(3, env=env) as cluster:
         with Replies([redis.port], proto) as theirs, Replies([n.resp for n in cluster.nodes], proto) as ours:
@@ -168,7 +167,6 @@ def runs_of(steps):
 
 def test_cache_as_redis_in_pipelines():
     """KNOWN pipeline. All at once: each command sees what those before it in its pipeline did, and nothing of those behind it."""
-    needs_one_program('test_old_version.py pins its replies')
     for env in ({}, BACK):
         wrong = []
         with Redis() as redis, Cluster(3, env=env) as cluster:

@@ -1,5 +1,5 @@
 """CACHE_MEMORY: a group that is full refuses what would grow, at every node and through changes of leader, and takes everything else; room that is made is found."""
-from harness import CALM, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, retry, wait_for, wait_raised
 from resp import RespError, as_map
 from test_cache_coherence import clients_of, settled
 
@@ -26,7 +26,6 @@ def fill(client, tag):
 
 
 def test_cache_memory_is_bounded():
-    needs_one_program('older nodes divide memory equally')
     with Cluster(3, env=SMALL, sharded=True) as cluster:
         wait_raised(cluster)
         clients = settled(cluster)
@@ -62,7 +61,6 @@ def retry_full(client, key):
 
 def test_cache_memory_follows_the_leader():
     """Told different bounds, all replicas refuse by one: that of the group's leader, which is in the log and outlives restarts."""
-    needs_one_program('older nodes divide memory equally')
     told = {'n1': 1 << 20, 'n2': 2 << 20, 'n3': 4 << 20}
     with Cluster(3, env=SMALL, per_node={name: {'CACHE_MEMORY': str(size)} for name, size in told.items()}) as cluster:
         wait_raised(cluster)

@@ -3,7 +3,7 @@
 Any other script: test_eval.py."""
 import hashlib
 
-from harness import SLOW, Cluster, Skip, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import SLOW, Cluster, Skip, needs_raft, wait_for, wait_raised
 from support.lock_scripts import if_owner, redis_py_scripts, redlock_scripts
 from resp import RespError
 from test_drivers import run
@@ -86,7 +86,6 @@ def test_scripts_are_known_by_what_they_say():
 def test_every_known_script_is_recognised_by_its_digest():
     """Under write-back, a known script runs as a plain command. Only an error from Lua names the script's SHA."""
     needs_raft('write-back')
-    needs_one_program('it needs lists')
     known_by_sha = [*redis_py_scripts().values(), *redlock_scripts(5).values()]
     idioms = [if_owner('del'), if_owner('DEL', get='GET'), if_owner('pexpire', 'ARGV[2]')]
     with Cluster(1, env={'CACHE_WRITE_POLICY': 'back'}) as cluster, cluster.nodes[0].client() as client:

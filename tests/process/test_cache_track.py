@@ -1,5 +1,5 @@
 """CLIENT TRACKING: a client's own copy is told to be old before the write that made it old is acknowledged; and the cache over HTTP."""
-from harness import SLOW, Cluster, needs_one_program, wait_for, wait_raised
+from harness import SLOW, Cluster, wait_for, wait_raised
 from openapi import Checked
 from proxy import ProxiedCluster
 from resp import RespError, encode
@@ -60,7 +60,6 @@ def test_the_push_comes_before_the_writer_is_answered():
 
 def test_a_read_at_the_leader_is_invalidated_before_the_writer_is_answered():
     """The slow link would let the write finish first if the reader's node fetched its copy after the read."""
-    needs_one_program('the reads need the command engine')
     cases = [('h', [('HGET', 'h', 'f')], ('HSET', 'h', 'f', 'v')),
              ('s', [('XLEN', 's')], ('XADD', 's', '*', 'f', 'v')),
              ('k', [('SET', 'k', 'own'), ('GET', 'k')], ('SET', 'k', 'v')),
@@ -85,7 +84,6 @@ def test_a_read_at_the_leader_is_invalidated_before_the_writer_is_answered():
 
 def test_a_read_that_overlaps_a_write_is_invalidated_in_time():
     """The reader's GET finds the node's copy in the middle of another client's write."""
-    needs_one_program('the reads need the command engine')
     with ProxiedCluster(3, {**LONG, 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         settled(cluster)
@@ -106,7 +104,6 @@ def test_a_read_that_overlaps_a_write_is_invalidated_in_time():
 
 def test_a_write_between_the_batches_of_an_mget_is_invalidated():
     """The large values make the MGET take many round trips. Its first key is written and cached again meanwhile."""
-    needs_one_program('the reads need the command engine')
     with ProxiedCluster(3, {**LONG, 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         settled(cluster)
@@ -130,7 +127,6 @@ def test_a_write_between_the_batches_of_an_mget_is_invalidated():
 
 def test_an_invalidation_follows_a_reply_that_waited_behind_a_large_value():
     """The reader does not read, so the replies from the leader wait at its node while their key is written."""
-    needs_one_program('the reads need the command engine')
     reads = [[('HSTRLEN', 'h', 'f')], [('MULTI',), ('HSTRLEN', 'h', 'f'), ('HLEN', 'h'), ('EXEC',)],
              [('EVAL', "return redis.call('HSTRLEN', KEYS[1], 'f')", 1, 'h')]]
     with Cluster(1, env={**LONG, 'GROUPS': '1'}) as cluster, cluster.nodes[0].client() as writer:

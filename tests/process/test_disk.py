@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 from faults import Faults
-from harness import Cluster, Skip, acquire, expect_error, needs_one_program, retry, wait_for
+from harness import Cluster, Skip, acquire, expect_error, retry, wait_for
 from history import Load
 from resp import RespError
 
@@ -311,7 +311,6 @@ def test_a_monotonic_leap_on_one_node_harms_nothing():
 
 
 def test_a_start_does_not_guess_the_settings_after_one_failed_read():
-    needs_one_program('it ignores the error', since=10)
     with Cluster(1, env={'GROUPS': '3', 'KEYSPACE': 'sharded'}) as cluster:
         node = cluster.nodes[0]
         node.terminate()

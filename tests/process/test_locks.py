@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import time
 
-from harness import Cluster, SLOW, Skip, acquire, cluster_version, expect_error, in_time, needs_one_program, retry, wait_for, wait_raised
+from harness import Cluster, SLOW, Skip, acquire, cluster_version, expect_error, in_time, retry, wait_for, wait_raised
 from resp import as_map, encode
 
 
@@ -122,7 +122,6 @@ def test_a_deadlock_is_refused_with_its_cycle():
 
 
 def test_a_deadlock_across_groups_is_refused():
-    needs_one_program('it does not say who waits in the groups that it leads')
     with Cluster(3, sharded=True) as cluster:
         one, two = cluster.nodes[0].client(), cluster.nodes[1].client()
         names = [f'{{tag{i}}}r' for i in range(8)]
@@ -240,7 +239,6 @@ def test_watch_pushes_what_happens_to_a_resource():
 
 
 def test_force_logs_its_reason_after_another_option() -> None:
-    needs_one_program('it logs the ID instead of the reason', since=10)
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
         acquire(node.client(), 'stuck')

@@ -1,7 +1,7 @@
 """Membership by command on live processes: a node is added, a leadership handed over, a node removed, all under load."""
 import json
 
-from harness import CALM, Cluster, Node, acquire, free_port, needs_one_program, retry, wait_for
+from harness import CALM, Cluster, Node, acquire, free_port, retry, wait_for
 from history import Load
 from resp import as_map
 from test_cli import synaxis
@@ -46,7 +46,6 @@ def test_a_node_is_added_and_another_removed_under_load():
 
 def test_who_had_replicas_that_moved_away_is_ready_and_counts_them_no_more():
     """One more node takes over replicas from each of the others: every lock is on three nodes before and after."""
-    needs_one_program('it keeps replicas that moved away')
     locks = 40
     with Cluster(3, env={'GROUPS': '8'}, sharded=True) as cluster:
         client = cluster.nodes[0].client()
@@ -74,7 +73,6 @@ def test_who_had_replicas_that_moved_away_is_ready_and_counts_them_no_more():
 
 def test_a_removed_leader_gives_way_to_a_new_node_that_does_not_know_it():
     """The new node starts after the removal and lists only the current members, so it refuses the removed node."""
-    needs_one_program('its removed leaders wait for every learner')
     with Cluster(3, env={'GROUPS': '3'}, sharded=True) as cluster:
         first, _, removed = cluster.nodes
         fourth = joining(cluster, 'n4', {'GROUPS': '3'})
@@ -103,7 +101,6 @@ def test_a_leadership_is_handed_over_by_command():
 
 
 def test_a_removed_node_cannot_disturb():
-    needs_one_program('it tells nobody that it was removed')
     with Cluster(3, env=CALM) as cluster:
         outcast = cluster.followers()[0]
         others = [n for n in cluster.nodes if n is not outcast]

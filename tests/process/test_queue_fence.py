@@ -1,5 +1,5 @@
 """QUEUE.PUBLISH with FENCE: who lost the lock publishes nothing any more, as far as docs/internals/queue.md, "Fenced publishes", says."""
-from harness import Cluster, acquire, expect_error, needs_one_program, retry, wait_raised
+from harness import Cluster, acquire, expect_error, retry, wait_raised
 from openapi import Checked, load
 from queue_help import nothing, publish, spread, take
 
@@ -27,7 +27,6 @@ def test_publish_under_a_lock_that_is_lost_is_refused():
 
 
 def test_a_script_cannot_publish_with_a_stale_token():
-    needs_one_program('its scripts ignore the fence', since=10)
     script = "return redis.call('QUEUE.PUBLISH', KEYS[1], ARGV[1], 'FENCE', KEYS[2], ARGV[2])"
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)

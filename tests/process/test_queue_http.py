@@ -4,7 +4,7 @@ import json
 import threading
 import time
 
-from harness import SLOW, Cluster, blocked, needs_one_program, retry, wait_for
+from harness import SLOW, Cluster, blocked, retry, wait_for
 from openapi import Checked, load
 from queue_help import ack, consume, publish, spread
 
@@ -209,7 +209,6 @@ def test_the_document_names_every_path_of_the_queue():
 
 
 def test_metrics_and_info_follow_what_happens_to_messages():
-    needs_one_program('each of its nodes counts what all have')
     with Cluster(3) as cluster:
         client = cluster.nodes[0].client()
         retry(client.cmd, 'QUEUE.CREATE', 'm', 'PARTITIONS', 3, 'MAXDELIVER', 1, *spread(client.cmd))

@@ -3,7 +3,7 @@ import json
 import os
 import re
 
-from harness import BESIDE_LEGACY, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BESIDE_LEGACY, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, released, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies, consumer_creations, documented, steps_of
 from streams_script import SCENARIOS
@@ -101,7 +101,6 @@ def run_scenario(name, script, redis, synaxis):
 
 
 def compare(proto):
-    needs_one_program('test_old_version.py pins its replies')
     wrong, steps = [], 0
     with Redis() as redis, Cluster(1) as cluster:
         wait_raised(cluster)
@@ -141,7 +140,6 @@ def answer(client, *words):
 
 def test_streams_nothing_is_nil():
     """RESP2 has one null for a missing array and another for a missing string."""
-    needs_one_program('test_old_version.py pins its replies')
     def script(client):
         client.cmd('XADD', 's', '1-1', 'f', 'v')
         client.cmd('XGROUP', 'CREATE', 's', 'g', '0')
@@ -341,7 +339,6 @@ def test_streams_read_only_greater_ids():
 
 def test_streams_do_not_wake_a_reader_with_an_empty_list():
     """An XADD that trims its own entry leaves the reader blocked. Redis 7.0 wakes it (the difference "empty")."""
-    needs_one_program('test_old_version.py pins its replies')
     with Cluster(1) as cluster, cluster.nodes[0].client() as reader, cluster.nodes[0].client() as writer:
         wait_raised(cluster)
         writer.cmd('XADD', 's', '1-1', 'f', 'v')
@@ -354,7 +351,6 @@ def test_streams_do_not_wake_a_reader_with_an_empty_list():
 
 def test_streams_named_twice_are_listed_once_after_a_wait():
     """The reply is that of Redis 7.0, whether the stream exists all along, is created, or is deleted and created again."""
-    needs_one_program('test_old_version.py pins its replies')
     with Cluster(1) as cluster, cluster.nodes[0].client() as reader, cluster.nodes[0].client() as writer:
         wait_raised(cluster)
         reader_id = reader.cmd('CLIENT', 'ID')

@@ -169,9 +169,6 @@ FULL: list[Step] = [
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
     Processes('process-beside', f'--tier full --having beside --beside {LAST_RELEASE}'),
-    Processes('process-beside-version-11', '--tier full --having beside --beside 5c298e9'),
-    Processes('process-beside-version-10', '--tier full --having beside --beside 0f1b047'),
-    Processes('process-beside-legacy', '--tier full --having beside --beside a027c02'),
     Script('containers', ('tools/testing/engine.sh', 'tests/containers/e2e.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
     Script('packages', ('tests/packages/e2e.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
 ]

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from backups.test_archiver import LAST_GAP, MIB, check_restores, check_unbroken, say, started
 from faults import Faults
-from harness import Node, expect_error, needs_one_program, wait_for
+from harness import Node, expect_error, wait_for
 from support.archiver import Archiver
 from support.backups import flip, inspect, tool
 from support.status import run
@@ -31,7 +31,6 @@ def wait_base(archiver: Archiver, cause: Callable[[], object]) -> None:
 
 
 def test_the_archiver_pauses_at_the_floor_and_resumes() -> None:
-    needs_one_program('it does not list archives', since=11)
     with started(1) as cluster:
         [node], archiver = cluster.nodes, Archiver(cluster)
         faults = Faults(archiver)
@@ -51,7 +50,6 @@ def test_the_archiver_pauses_at_the_floor_and_resumes() -> None:
 
 
 def test_a_base_stops_at_the_floor() -> None:
-    needs_one_program('it does not list archives', since=11)
     with started(1) as cluster:
         [node], archiver = cluster.nodes, Archiver(cluster, '--min-free', '10mb')
         faults = Faults(archiver)
@@ -68,7 +66,6 @@ def test_a_base_stops_at_the_floor() -> None:
 
 
 def test_the_cap_deletes_history_but_not_the_newest_base() -> None:
-    needs_one_program('it does not list archives', since=11)
     with started(1) as cluster, Archiver(cluster, '--max-size', '2mb') as archiver:
         [node] = cluster.nodes
         archiver.catch_up()
@@ -117,7 +114,6 @@ def test_a_damaged_file_causes_an_alert_and_a_base() -> None:
 
 
 def test_a_dead_archiver_is_remembered_until_it_is_retired() -> None:
-    needs_one_program('it does not list archives', since=11)
     with started(3) as cluster, Archiver(cluster), Archiver(cluster, name='dead') as dead:
         first, _, absent = cluster.nodes
         nodes = ['--nodes', f'127.0.0.1:{first.resp}', *first.tls_options()]
@@ -149,7 +145,6 @@ def test_a_dead_archiver_is_remembered_until_it_is_retired() -> None:
 
 @traits(tier='default')
 def test_reports_are_bounded() -> None:
-    needs_one_program('it does not list archives', since=11)
     with started(1) as cluster:
         [node] = cluster.nodes
         for number in range(40):

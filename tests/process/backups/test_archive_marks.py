@@ -8,7 +8,7 @@ import time
 
 from backups.test_replay import Standby, forged, inspect, iso, source
 from faults import Faults
-from harness import CALM, Cluster, needs_one_program, wait_for
+from harness import CALM, Cluster, wait_for
 from support.archiver import Archiver, mark_times
 from support.backups import tool
 from support.compat_data import speaker
@@ -100,7 +100,6 @@ def test_old_marks_may_repeat_a_time_or_jump_within_a_segment() -> None:
 
 @traits(tier='full')
 def test_healthy_groups_are_archived_while_another_has_no_leader() -> None:
-    needs_one_program('it has no partial marks', since=11)
     with source(5, env=CALM) as old, Archiver(old) as archive, Cluster(1, start=False) as new:
         groups = old.wait_placed()
         names = next(set(pair) for group in groups for pair in itertools.combinations(sorted(group), 2) if set(pair) - groups[0])

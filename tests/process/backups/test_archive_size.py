@@ -8,7 +8,7 @@ from pathlib import Path
 
 from backups.test_archiver import MIB, check_restores, say, started
 from backups.test_replay import Standby, iso
-from harness import BINARY, SANITIZER, Cluster, Skip, needs_one_program, released, wait_for, wait_raised
+from harness import BINARY, SANITIZER, Cluster, Skip, released, wait_for, wait_raised
 from support.archive_sizes import archive_jobs, sizes
 from support.archiver import Archiver
 from support.backups import flip, inspect, tool
@@ -22,7 +22,6 @@ MEASURE = 'import os, sys; _, code, usage = os.wait4(os.spawnv(os.P_NOWAIT, sys.
 
 
 def test_bullmq_jobs_take_a_third_or_less() -> None:
-    needs_one_program('it does not compress', since=11)
     with started(1) as cluster:
         archiver = Archiver(cluster)
         stored, plain = archive_jobs(cluster, archiver, 300, 1000)
@@ -32,7 +31,6 @@ def test_bullmq_jobs_take_a_third_or_less() -> None:
 
 @traits(tier='default')
 def test_the_messages_in_a_base_are_compressed_and_checked() -> None:
-    needs_one_program('it does not compress', since=11)
     with started(1) as cluster:
         for _ in range(20):
             say(cluster.nodes[0], 'XADD', 'events', '*', 'event', 'completed' * 10000)
@@ -106,7 +104,6 @@ def peak_mib(pid: int) -> float:
 
 def test_the_memory_of_a_standby_and_of_a_replayed_log_follows_the_data() -> None:
     """Each kind of command leaves 120 MiB or more to be freed, with only a few bytes in the log."""
-    needs_one_program('it keeps replaced strings', since=11)
     if SANITIZER:
         raise Skip('a sanitizer keeps freed memory')
     with started(1) as cluster, Archiver(cluster) as archiver, Cluster(1, start=False) as new:

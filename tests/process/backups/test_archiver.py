@@ -7,7 +7,7 @@ import shutil
 import signal
 
 from faults import Faults
-from harness import CALM, HEAVY, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, Cluster, expect_error, retry, wait_for, wait_raised
 from support.archiver import Archiver
 from support.backups import Work, files_of, flip, inspect, restore, tool
 from traits import traits
@@ -20,7 +20,6 @@ MIB = 1 << 20
 
 @contextlib.contextmanager
 def started(count, **options):
-    needs_one_program('it has no archive', since=10)
     with Cluster(count, {**CALM, **HEAVY}, **options) as cluster:
         wait_raised(cluster)
         yield cluster

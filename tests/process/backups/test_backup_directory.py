@@ -7,7 +7,7 @@ import re
 import shutil
 import time
 
-from harness import IN_REDIS, PBFT, Cluster, Skip, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import IN_REDIS, PBFT, Cluster, Skip, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from support.backups import back_up, restore, tool
 from support.compat_data import speaker
 from support.pbft import destroy
@@ -34,7 +34,6 @@ def last_backup(node):
 
 
 def test_retention_deletes_only_its_own_old_files():
-    needs_one_program('it does not report the cluster ID')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         folder = os.path.join(cluster.base, 'backups')
@@ -77,7 +76,6 @@ def test_the_new_backup_stays_if_the_clock_was_set_back():
 
 
 def test_a_failed_backup_deletes_nothing_and_is_not_reported():
-    needs_one_program('it has no such metric')
     with Cluster(1) as cluster:
         folder, node = os.path.join(cluster.base, 'backups'), cluster.nodes[0]
         back_up_into(folder, cluster)
@@ -103,7 +101,6 @@ def test_wrong_arguments_are_explained():
 
 
 def test_the_least_user_backs_up_and_all_nodes_export_the_time():
-    needs_one_program('it has no such metric')
     with Cluster(3) as cluster:
         wait_raised(cluster)
         folder, login = os.path.join(cluster.base, 'backups'), ('--user', 'backup', '--password', 'secret')
@@ -136,7 +133,6 @@ def test_an_older_release_is_backed_up_with_a_warning():
 
 @traits(tier='extended')
 def test_a_reinstalled_pbft_cluster_keeps_its_predecessors_backups():
-    needs_one_program('a PBFT cluster has an identity from cluster version 13 on')
     with Cluster(4, pbft=True) as cluster:
         folder = os.path.join(cluster.base, 'backups')
 
@@ -162,7 +158,6 @@ def test_a_reinstalled_pbft_cluster_keeps_its_predecessors_backups():
 
 @traits(tier='extended')
 def test_an_upgraded_pbft_cluster_deletes_no_backup_without_an_id():
-    needs_one_program('it upgrades the cluster itself')
     with Cluster(4, pbft=True, start=False) as cluster:
         folder = os.path.join(cluster.base, 'backups')
         for node in cluster.nodes:
@@ -200,7 +195,6 @@ def owners(folder):
 
 def test_root_leaves_files_that_the_service_can_open():
     needs_raft('one node alone cannot be rescued')
-    needs_one_program('it leaves files to root')
     if os.geteuid() != 0 or IN_REDIS:
         raise Skip('only root can give the files of a data directory away')
     service = pwd.getpwnam('daemon')

@@ -9,7 +9,7 @@ import subprocess
 import threading
 import time
 
-from harness import ANY_RELEASE, BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import encode
 from support.backups import Work, check_restored, consume_all, fill, inspect, tool
 from support.compat_data import data_sets, open_stored, speaker, stored_backup
@@ -21,7 +21,6 @@ TRAITS = traits(tier='full')
 
 @contextlib.contextmanager
 def pbft_cluster(**options):
-    needs_one_program('an online backup needs cluster version 8')
     with Cluster(4, pbft=True, **options) as cluster:
         wait_raised(cluster)
         yield cluster
@@ -158,7 +157,7 @@ def test_nodes_with_another_state_are_refused():
 
 
 def test_a_backup_is_refused_until_all_nodes_are_upgraded():
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     with Cluster(4, pbft=True, start=False) as cluster:
         *upgraded, older = cluster.nodes
         older.start(released('a027c02'))

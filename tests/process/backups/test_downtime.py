@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from faults import Faults
-from harness import CALM, Cluster, acquire, needs_one_program, needs_raft, released, wait_for, wait_raised
+from harness import CALM, Cluster, acquire, needs_raft, released, wait_for, wait_raised
 from support.backups import back_up, restore
 from support.compat_data import make_snapshots, speaker
 from traits import traits
@@ -74,7 +74,6 @@ def test_one_wrong_clock_expires_nothing():
 @traits(tier='default')
 def test_one_fast_clock_does_not_shorten_an_absolute_expiry():
     needs_raft('the time is that of the primary')
-    needs_one_program("it uses the clock of the client's node", since=10)
     with Cluster(3, env={**ONE_GROUP, 'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
         fast, correct, third = cluster.all
         clock = Faults(fast)

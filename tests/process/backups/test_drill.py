@@ -16,7 +16,7 @@ import time
 
 from backups.drill_clients import Cut, Entries, Jobs, Locks, Messages, Strings, Users, ask
 from backups.drill_tools import PATIENCE_SECONDS, Repeating, Standby, addresses, marks_of, restored_instant, seconds_of, ship, start
-from harness import HEAVY, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import HEAVY, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import spread
 from resp import as_map, text
 from support.archiver import Archiver
@@ -225,7 +225,6 @@ class Drill:
 
 def test_a_flush_a_disaster_and_a_switch_to_six_sharded_nodes():
     needs_raft('there is no archive')
-    needs_one_program('an archive needs cluster version 10', since=10)
     with contextlib.ExitStack() as stack:
         first, restored, promoted, sharded = (stack.enter_context(GatewayCluster(count, env=SETTINGS, start=False)) for count in (3, 3, 3, 6))
         start(first)

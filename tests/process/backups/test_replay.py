@@ -8,7 +8,7 @@ import shutil
 import struct
 import subprocess
 
-from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, needs_raft, wait_for
+from harness import BINARY, Cluster, acquire, expect_error, needs_raft, wait_for
 from support.archive_sizes import uncompressed
 from support.archiver import Archiver, mark_times
 from support.backups import consume_all, fill, tool
@@ -21,7 +21,6 @@ TRAITS = traits(tier='full')
 
 def source(count=1, **options):
     needs_raft('PBFT has no archive')
-    needs_one_program('an archive needs cluster version 10', since=10)
     return Cluster(count, **options)
 
 

@@ -3,7 +3,7 @@ import json
 import os
 import shutil
 
-from harness import Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for
+from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
 from support.backups import consume_all, files_of, fill, flip, rescue, tool
 from support.compat_data import data_sets, open_stored, speaker, tags_of
@@ -76,7 +76,6 @@ def test_a_lone_survivor_accepts_writes_once_the_others_are_removed():
 
 def test_a_lock_pause_protects_a_lock_that_the_survivor_missed() -> None:
     needs_raft('one node alone proves nothing')
-    needs_one_program('earlier releases lack --lock-pause')
     with Cluster(3) as old, Cluster(3, start=False) as plain, Cluster(3, {'LOCK_TTL': '1h'}, start=False) as paused:
         say, survivor = speaker(old.nodes[0]), old.nodes[2]
         known = acquire(old.nodes[0].client(), 'known', 'TTL', 600000)

@@ -5,7 +5,7 @@ import time
 
 from backups.test_replay import Standby
 from commands.test_since_and_routes import check_key_routes
-from harness import Cluster, blocked, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import Cluster, blocked, expect_error, needs_raft, wait_for, wait_raised
 from migration.test_import_follow import AT_ONCE, Follower
 from queue_help import spread
 from queues.test_schedules import HOUR, SCRIPT as SCHEDULE
@@ -27,7 +27,6 @@ LARGE = 'large value ' * 100000
 
 def needs_resharding():
     needs_raft('a PBFT cluster has one group')
-    needs_one_program('resharding needs cluster version 10', since=10)
 
 
 def backup_of(cluster):

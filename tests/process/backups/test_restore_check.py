@@ -3,7 +3,7 @@ import re
 import time
 from pathlib import Path
 
-from harness import Cluster, acquire, expect_error, needs_one_program, needs_raft, wait_raised
+from harness import Cluster, acquire, expect_error, needs_raft, wait_raised
 from support.archiver import Archiver
 from support.backups import back_up, fill, flip, tool
 from support.compat_data import speaker
@@ -13,7 +13,6 @@ from traits import traits
 
 def source() -> Cluster:
     needs_raft('PBFT has no archive')
-    needs_one_program('earlier releases lack these options')
     return Cluster(1, sharded=True)
 
 
@@ -76,7 +75,6 @@ def test_a_restore_lists_its_flushes_and_delays_only_new_grants() -> None:
 
 @traits(tier='extended')
 def test_the_pause_is_counted_from_the_start() -> None:
-    needs_one_program('earlier releases lack --lock-pause')
     for count in (1, 4):
         with Cluster(count, pbft=count > 1) as cluster:
             path = f'{cluster.base}/backup'

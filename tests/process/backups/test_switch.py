@@ -5,7 +5,7 @@ import os
 import threading
 
 from backups.test_replay import Standby
-from harness import RETRY_WORDS, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for
+from harness import RETRY_WORDS, Cluster, acquire, expect_error, needs_raft, retry, wait_for
 from resp import RespError, as_map, encode
 from support.archiver import Archiver
 from support.backups import back_up, restore, tool
@@ -30,7 +30,6 @@ BLOCKING = [['BLPOP', 'list', 0], ['BLMOVE', '{l}1', '{l}2', 'LEFT', 'LEFT', 0],
 
 def started(gateways, members, env=None, **options):
     needs_raft('a PBFT cluster cannot be sealed')
-    needs_one_program('a switch needs cluster version 10', since=10)
     return behind_gateways(gateways, members, env, **options)
 
 
@@ -105,7 +104,6 @@ def test_a_sealed_cluster_refuses_all_use_of_data():
 
 @traits(tier='default')
 def test_a_gateway_has_no_grace_period_after_a_commit() -> None:
-    needs_one_program('older gateways wait for their clients', since=11)
     with started(0, 1) as (cluster,):
         gateway = cluster.gateway(GATEWAY_GRACE_PERIOD='1h')
         with gateway.client(timeout=60) as client:

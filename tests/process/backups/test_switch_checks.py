@@ -5,7 +5,7 @@ import os
 import urllib.request
 
 from backups.test_replay import Standby, address, source
-from harness import Cluster, free_port, needs_one_program, retry, wait_for
+from harness import Cluster, free_port, retry, wait_for
 from support.archiver import Archiver
 from support.backups import tool
 from support.compat_data import speaker
@@ -17,7 +17,6 @@ SCRIPT = "return redis.call('lpush', KEYS[2], redis.call('incr', KEYS[1]))"
 
 
 def current(count: int = 1, **settings: str) -> Cluster:
-    needs_one_program('its members do not report what the checks need', since=11)
     cluster: Cluster = source(count, env={'KEYSPACE': 'single', **settings})
     return cluster
 

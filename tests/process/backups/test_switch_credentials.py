@@ -6,7 +6,7 @@ from pathlib import Path
 
 from backups.test_replay import Standby, address
 from backups.test_switch_checks import state
-from harness import Cluster, expect_error, needs_one_program, needs_raft, released, tls_settings, wait_raised
+from harness import Cluster, expect_error, needs_raft, released, tls_settings, wait_raised
 from support.archiver import Archiver
 from support.backups import tool
 from support.gateways import GatewayCluster
@@ -36,7 +36,6 @@ class Switch:
 @contextlib.contextmanager
 def switch(env: dict[str, str], tls: bool = False, binary: str | None = None) -> Iterator[Switch]:
     needs_raft('PBFT has no archive')
-    needs_one_program('its members cannot compare secrets', since=12)
     with GatewayCluster(1, env, tls=tls, start=False) as old, GatewayCluster(1, env, tls=tls, start=False) as new:
         old.nodes[0].start(binary)
         old.wait_ready()
@@ -134,7 +133,6 @@ def test_a_previous_secret_that_would_be_refused_is_a_warning() -> None:
 @traits(tier='default')
 def test_a_member_blinds_each_answer_anew_and_refuses_bad_points() -> None:
     needs_raft('PBFT has no switch')
-    needs_one_program('its members cannot compare secrets', since=12)
     generator = bytes.fromhex('e2f2ae0a6abc4e71a884a961c500515f58e30b6aa582dd8db6a65945e08d2d76')  # RFC 9496, A.1
     with Cluster(1, SECRETS) as cluster, cluster.nodes[0].client(2) as client:
         wait_raised(cluster)

@@ -6,7 +6,7 @@ import contextlib
 import re
 import socket
 
-from harness import CALM, HEAVY, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, needs_one_program, retry, wait_for
+from harness import CALM, HEAVY, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, retry, wait_for
 from resp import RespError, encode
 from traits import traits
 
@@ -60,7 +60,6 @@ def test_answers_of_many_megabytes():
 @traits(tier='full')
 def test_a_client_that_reads_nothing_holds_little():
     """For each kind of read, 20 clients request 1 GB in total and read nothing. One then reads all its replies."""
-    needs_one_program('it has no metric of what clients hold')
     with Cluster(3, env=BIG) as cluster:
         writer, reader = cluster.nodes[0].client(timeout=60), cluster.nodes[2]
         value = b'v' * 1_000_000

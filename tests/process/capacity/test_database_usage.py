@@ -3,7 +3,7 @@ import contextlib
 import re
 import subprocess
 
-from harness import BINARY, CALM, Cluster, Node, acquire, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, Node, acquire, needs_raft, retry, wait_for, wait_raised
 from resp import Client
 from support.database_usage import is_full, usage_of
 from support.disks import send_all
@@ -55,7 +55,6 @@ def check_info(node: Node) -> None:
 
 
 def test_members_name_a_full_database() -> None:
-    needs_one_program('it does not measure databases', since=11)
     with Cluster(3, CALM) as cluster, cluster.nodes[0].client() as admin:
         wait_raised(cluster)
         fill_queues_of_database_3(admin)
@@ -77,7 +76,6 @@ def test_members_name_a_full_database() -> None:
 
 
 def test_a_gateway_shows_the_figures_of_its_members() -> None:
-    needs_one_program('it does not measure databases', since=11)
     needs_raft('it has no gateways')
     secret = {'GATEWAY_SECRET': 's' * 32}
     with GatewayCluster(3, {**CALM, **secret}) as cluster, cluster.nodes[0].client() as admin, contextlib.ExitStack() as stack:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from capacity.test_disk_sharing import assert_never_low, fill, is_refusal
-from harness import CALM, Cluster, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, Cluster, needs_raft, released, retry, wait_for, wait_raised
 from support.disks import MIB, give_small_disks, send_all
 from traits import traits
 
@@ -18,7 +18,6 @@ VALUE_BYTES = MIB // 4
 @contextlib.contextmanager
 def small_node(binary: str | None = None) -> Iterator[Cluster]:
     """Yields a cluster of one node, whose disk has 200 MiB."""
-    needs_one_program('it counts uncompressed snapshots', since=12)
     needs_raft('it runs a single node')
     env = {**CALM, 'REQUEST_TIMEOUT': '60s', 'CACHE_MEMORY': '1gb'}
     with contextlib.ExitStack() as stack, Cluster(1, env, start=False) as cluster:

@@ -4,7 +4,7 @@ import os
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from harness import CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, acquire, expect_error, retry, wait_for, wait_raised
 from queue_help import ack, consume
 from resp import RespError
 from support.database_usage import add_worker
@@ -20,7 +20,6 @@ Command = tuple[Any, ...]
 @contextlib.contextmanager
 def tenants(small_disks: bool = False, **env: str) -> Iterator[tuple[Cluster, Any, Any]]:
     """Yields a cluster, and clients of one node for the databases 3 and 4."""
-    needs_one_program('it does not share the disk among databases', since=11)
     with contextlib.ExitStack() as stack, Cluster(3, {**CALM, 'REQUEST_TIMEOUT': '60s', **env}, start=False) as cluster:
         if small_disks:
             give_small_disks(stack, cluster)

@@ -3,7 +3,7 @@ import contextlib
 from collections.abc import Iterator
 from typing import Any
 
-from harness import CALM, Cluster, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, retry, wait_for, wait_raised
 from queue_help import consume
 from resp import RespError
 from support.database_usage import add_worker
@@ -45,7 +45,6 @@ class Database:
 
 @contextlib.contextmanager
 def database(nodes: int = 3, **env: str) -> Iterator[Database]:
-    needs_one_program('it does not drain a full database', since=12)
     with Cluster(nodes, {**CALM, 'REQUEST_TIMEOUT': '60s', **env}) as cluster:
         wait_raised(cluster)
         yield Database(cluster)

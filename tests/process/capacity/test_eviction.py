@@ -1,6 +1,5 @@
 """Tests eviction: its policies and their scope, what it does to the readers of a key, and restarts and failovers."""
-from harness import (CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for,
-                     wait_raised)
+from harness import CALM, PBFT, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.compat_data import make_snapshots, speaker
 from support.memory import DATABASES, connect, group_of, info, used
@@ -16,7 +15,6 @@ POLICIES = [f'{keys}-{rule}' for keys in ('allkeys', 'volatile') for rule in ('l
 
 
 def new_cluster(count, policy='noeviction', start=True, **env):
-    needs_one_program('it does not evict')
     return Cluster(count, env={**CALM, 'CACHE_MEMORY': str(LIMIT), 'MAXMEMORY_POLICY': policy, **env}, start=start)
 
 

@@ -3,7 +3,7 @@ import contextlib
 import os
 
 from capacity.test_disk_sharing import start_worker
-from harness import CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, acquire, expect_error, retry, wait_for, wait_raised
 from support.disks import MIB, ballast_of, fill, give_small_disks, leave_free, send_all, status, wait_for_redundancy, wait_until_it_leads_nothing
 from support.programs import javascript, leader_of_database_0
 from traits import traits
@@ -13,7 +13,6 @@ TRAITS = traits(tier='full', pbft=True)
 
 @contextlib.contextmanager
 def cluster_on_small_disks():
-    needs_one_program('it keeps leading with a full disk', since=10)
     with contextlib.ExitStack() as stack, Cluster(3, {**CALM, 'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
         give_small_disks(stack, cluster)
         cluster.start()
@@ -53,7 +52,6 @@ def test_renewals_outlast_the_log_segments_of_full_disks():
 
 
 def test_full_disks_grant_a_bounded_number_of_locks_and_still_renew():
-    needs_one_program('a full disk refuses its locks', since=11)
     with cluster_on_small_disks() as cluster, cluster.nodes[0].client(timeout=60) as client:
         fill(cluster.all)
         expect_error('FULL', client.cmd, 'SET', 'key', 'value')

@@ -3,7 +3,7 @@ worse than on Redis, and with it they finish every job. Each test prints its row
 import re
 from typing import NamedTuple
 
-from harness import CALM, Cluster, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, retry, wait_for, wait_raised
 from resp import Client, RespError
 from streams_compare import Redis
 from support.database_usage import usage_of
@@ -116,7 +116,6 @@ def on_redis(command: list[str]) -> Outcome:
 
 
 def on_synaxis(command: list[str], worker: bool) -> Outcome:
-    needs_one_program('it has no overdraft', since=12)
     with Cluster(1, {**CALM, 'REQUEST_TIMEOUT': '60s'}) as cluster, cluster.nodes[0].client(timeout=60) as client:
         wait_raised(cluster)
         if worker:  # The programs log in as the default user, because some of the drivers cannot send a user name.

@@ -1,5 +1,5 @@
 """Tests Redis' rule for a full memory: a script or transaction is refused before its first write, or not at all."""
-from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import Client
 from streams_compare import Redis
 from support.large_values import MIB, pipeline, transaction
@@ -20,7 +20,6 @@ def is_aborted_for_memory(client, commands):
 
 
 def prepare(cluster):
-    needs_one_program('older nodes stop a script at the memory limit')
     wait_raised(cluster)
     with cluster.nodes[0].client() as client:
         retry(client.cmd, 'SET', 'counter', 100)

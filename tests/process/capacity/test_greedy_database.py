@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import CALM, Cluster, Node, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, Node, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map
 from support.database_usage import is_full
 from support.disks import give_small_disks, send_all, status
@@ -106,7 +106,6 @@ def drain(greedy: Client, resource: str, accepted: list[tuple[Command, object]])
 
 
 def exhaust_in_turn(*resources: str) -> None:
-    needs_one_program('its databases share their fate', since=11)
     with contextlib.ExitStack() as stack, Cluster(3, SETTINGS, start=False) as cluster:
         if 'disk' in resources:
             give_small_disks(stack, cluster)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.archiver import Archiver
 from support.backups import back_up, restore
@@ -23,7 +23,6 @@ QUOTAS = {'maxmemory-db3': 5000, 'queue-memory-db0': 1 << 30, 'lock-memory-db7':
 
 @contextmanager
 def running(count: int = 1, **env: str) -> Iterator[Cluster]:
-    needs_one_program('it does not count memory by database')
     with Cluster(count, env={**CALM, 'REQUEST_TIMEOUT': '60s', **env}) as cluster:
         wait_raised(cluster)
         yield cluster
@@ -216,7 +215,6 @@ def test_an_archive_replays_a_quota() -> None:
 
 def test_a_quota_is_refused_for_nodes_that_do_not_store_it() -> None:
     needs_raft('all nodes serve the same')
-    needs_one_program('it has no quotas')
     with typed({'n1': 'lock_manager', 'n2': 'queue_node,cache_node'}) as cluster:
         wait_raised(cluster)
         client = connect(cluster.nodes[0], 3)

@@ -2,7 +2,7 @@
 import itertools
 import subprocess
 
-from harness import BINARY, CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, acquire, expect_error, retry, wait_for, wait_raised
 from resp import RespError
 from support.disks import send_all
 from traits import traits
@@ -23,7 +23,6 @@ def lock_until_refused(client, session):
 
 
 def test_only_the_database_that_fills_the_memory_or_its_quota_is_refused():
-    needs_one_program('LOCK_MEMORY needs cluster version 11', since=11)
     with Cluster(1, {**CALM, 'LOCK_MEMORY': '1mb'}) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -50,7 +49,6 @@ def test_only_the_database_that_fills_the_memory_or_its_quota_is_refused():
 
 @traits(tier='extended')
 def test_a_busy_database_loses_only_its_own_message_ids():
-    needs_one_program('it forgets the oldest ID of any database', since=11)
     with Cluster(1, {**CALM, 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]

@@ -2,7 +2,7 @@
 import os
 import shutil
 
-from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError
 from support.backups import back_up, restore
 from support.compat_data import make_snapshots, speaker
@@ -15,7 +15,6 @@ SETTING = 2 << 20
 
 
 def new_cluster(count, **options):
-    needs_one_program('it cannot set maxmemory')
     return Cluster(count, env={**CALM, 'REQUEST_TIMEOUT': '60s', 'CACHE_MEMORY': str(SETTING)}, **options)
 
 

@@ -2,7 +2,7 @@
 import contextlib
 import pathlib
 
-from harness import BINARY, CALM, Cluster, Skip, needs_one_program, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, Skip, retry, wait_for, wait_raised
 from resp import encode
 from traits import traits
 
@@ -14,7 +14,6 @@ COUNT, BATCH = 100_000, 500
 
 
 def check_memory_returns(write, *delete):
-    needs_one_program('older nodes keep freed memory')
     if b'libjemalloc' not in pathlib.Path(BINARY).read_bytes():
         raise Skip('this build does not use jemalloc')
     with Cluster(3, env=CALM) as cluster, cluster.leader().client(timeout=60) as client:
@@ -39,7 +38,6 @@ def test_memory_returns_after_a_large_hash_is_deleted():
 
 
 def test_replaced_large_values_take_no_memory_from_keys():
-    needs_one_program('older nodes keep replaced values')
     env = {**CALM, 'CACHE_MEMORY': '12mb', 'MAXMEMORY_POLICY': '1:allkeys-lru'}
     with Cluster(3, env=env) as cluster, contextlib.ExitStack() as stack:
         wait_raised(cluster)

@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterator
 from typing import Any
 
-from harness import BINARY, CALM, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.compat_data import make_snapshots, speaker
 from support.disks import MIB, send_all, status
@@ -67,7 +67,6 @@ def is_refused(client: Any, *command: object) -> bool:
 
 @contextlib.contextmanager
 def database(nodes: int = 1, **env: str) -> Iterator[Database]:
-    needs_one_program('it has no overdraft', since=12)
     with Cluster(nodes, {**CALM, 'REQUEST_TIMEOUT': '60s', **env}) as cluster:
         wait_raised(cluster)
         yield Database(cluster)

@@ -7,8 +7,7 @@ import socket
 import struct
 import subprocess
 
-from harness import (ANY_RELEASE, BINARY, CALM, MEMORY_SLACK, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program,
-                     released, retry, wait_for, wait_raised)
+from harness import BINARY, CALM, MEMORY_SLACK, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import RespError, encode
 from traits import traits
 
@@ -52,7 +51,6 @@ def fill(client):
 @traits(tier='extended')
 def test_pipelines_back_up_during_an_outage():
     """Without a quorum the node holds a bounded number of the 100,000 reads. All are answered after the outage."""
-    needs_one_program('an older node has no back-pressure')
     with Cluster(3, env={**CALM, 'REQUEST_TIMEOUT': '500ms'}) as cluster:
         node, others = cluster.nodes[0], cluster.nodes[1:]
         with node.client(timeout=60) as probe, connections(node, 100) as sockets:
@@ -75,7 +73,6 @@ def test_pipelines_back_up_during_an_outage():
 
 def test_others_are_served_while_many_connections_close():
     """The node finds 800 resets and then a command in one loop iteration. It answers before it has closed them all."""
-    needs_one_program('an older node closes all connections at once')
     with Cluster(1, env=CALM) as cluster:
         node = cluster.nodes[0]
         with node.client(timeout=60) as probe, connections(node, 800) as sockets:
@@ -98,7 +95,6 @@ def test_others_are_served_while_many_connections_close():
 @traits(tier='extended')
 def test_client_memory_holds_when_all_send_at_once():
     """300 clients each send most of a 1 MiB value, which is nine times CLIENT_MEMORY."""
-    needs_one_program('an older node closes one client per loop iteration')
     needs_plain_build()
     bound = 32 * MIB
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': str(bound)}) as cluster:
@@ -136,7 +132,6 @@ def test_default_client_memory_follows_the_spare_memory():
 
 @traits(tier='extended')
 def test_accounting_is_close_to_resident_memory():
-    needs_one_program('an older node does not count its directory')
     needs_plain_build()
     with Cluster(1, env={**CALM, 'CACHE_SIZE': '1mb', 'CACHE_MEMORY': '2gb'}) as cluster:
         wait_raised(cluster)
@@ -155,7 +150,7 @@ def test_accounting_is_close_to_resident_memory():
 @traits(tier='full')
 def test_a_full_cache_of_a_release_survives_the_new_accounting():
     """Memory accounting changes only when the cluster version is raised. All keys then remain, but new ones get OOM."""
-    needs_one_program('it chooses its programs itself', ANY_RELEASE)
+    needs_one_program('it chooses its programs itself')
     with Cluster(1, env={**CALM, 'CACHE_MEMORY': '4mb', 'GROUPS': '1'}, start=False) as cluster:
         node = cluster.nodes[0].start(released('a027c02'))
         cluster.wait_ready()

@@ -1,7 +1,7 @@
 """Tests that a database's level holds on real processes, through a restart and a restore."""
 import os
 
-from harness import CALM, Cluster, Node, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, Cluster, Node, expect_error, needs_raft, retry, wait_for, wait_raised
 from support.backups import back_up, restore
 from support.database_usage import is_full
 from traits import traits
@@ -24,7 +24,6 @@ def check_refusals(cluster: Cluster, stage: str) -> None:
 
 
 def test_a_level_outlives_a_restart_and_is_measured_anew_after_a_restore() -> None:
-    needs_one_program('levels need cluster version 11', since=11)
     needs_raft('the nodes host different groups')
     with Cluster(4, SMALL) as old, Cluster(1, SMALL, start=False) as small, Cluster(1, CALM, start=False) as large:
         wait_raised(old)

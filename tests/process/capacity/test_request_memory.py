@@ -7,8 +7,7 @@ import struct
 from collections.abc import Iterable, Iterator
 
 from capacity.test_small_node import CAP_BYTES, CLOSED, HOUR, MIB, Command, documented_settings, peak_bytes, small_node
-from harness import (CALM, SANITIZER, Cluster, Node, Skip, expect_error, needs_one_program, needs_raft, released, retry, wait_for,
-                     wait_raised)
+from harness import CALM, SANITIZER, Cluster, Node, Skip, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, RespError, encode
 from support.gateways import GatewayCluster
 from traits import traits
@@ -64,7 +63,6 @@ def store(node: Node, data: Iterable[Command]) -> None:
 
 
 def check(data: Iterable[Command], cases: dict[str, Case], **settings: str) -> None:
-    needs_one_program('it does not bound the memory of a request', since=12)
     with small_node(**settings) as node:
         store(node, data)
         for title, case in cases.items():
@@ -213,7 +211,6 @@ def test_large_strings() -> None:
 
 @traits(tier='extended')
 def test_a_gateway_with_more_memory() -> None:
-    needs_one_program('it does not bound the memory of a request', since=12)
     needs_raft('there are no gateways')
     with GatewayCluster(1, {**CALM, 'REQUEST_TIMEOUT': '60s', **documented_settings()}) as cluster:
         wait_raised(cluster)

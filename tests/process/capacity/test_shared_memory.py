@@ -1,8 +1,7 @@
 """Tests that databases and groups share CACHE_MEMORY by use, and that the guards of expired keys do not fill it."""
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import (CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for,
-                     wait_raised)
+from harness import CALM, PBFT, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
 from support.memory import DATABASES, connect, group_of, used
 from test_cache_coherence import settled
@@ -17,7 +16,6 @@ SETTINGS = {**CALM, 'CACHE_MEMORY': str(LIMIT)}
 
 
 def prepare(cluster):
-    needs_one_program('older nodes divide memory equally')
     wait_raised(cluster)
     for client in settled(cluster):
         client.close()

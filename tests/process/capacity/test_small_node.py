@@ -10,7 +10,7 @@ import resource
 import select
 from collections.abc import Callable, Iterator
 
-from harness import CALM, ROOT, SANITIZER, Cluster, Node, Skip, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, ROOT, SANITIZER, Cluster, Node, Skip, retry, wait_for, wait_raised
 from resp import Client, RespError, encode
 from traits import traits
 
@@ -155,7 +155,6 @@ def peak_bytes(node: Node) -> int:
 @contextlib.contextmanager
 def small_node(**changes: str) -> Iterator[Node]:
     """Yields a node whose allocations fail at the cap. Afterwards the node must restart under that cap, with its data."""
-    needs_one_program('it lacks some of the budgets', since=11)
     if SANITIZER:
         raise Skip('a sanitizer needs more memory than the cap allows')
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)

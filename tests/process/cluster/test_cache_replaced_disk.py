@@ -3,7 +3,7 @@
 import shutil
 
 from faults import Faults
-from harness import ANY_RELEASE, Cluster, needs_one_program, needs_raft, retry, wait_for
+from harness import Cluster, needs_one_program, needs_raft, retry, wait_for
 from test_cache_bcast import drain, tracks
 from test_cache_coherence import LONG, settled
 from traits import traits
@@ -38,7 +38,7 @@ def test_bcast_reaches_a_node_whose_disk_was_replaced():
 def test_bcast_reaches_a_new_node_with_the_name_of_one_that_was_removed_long_ago():
     """The remaining node leads throughout. Its clock is advanced, so that it drops the removed node as a peer."""
     needs_raft('PBFT has no tracking')
-    needs_one_program('it restarts the nodes before the test', ANY_RELEASE)
+    needs_one_program('it restarts the nodes before the test')
     with Cluster(2, env={'GROUPS': '1'}, start=False) as cluster:
         leader, node = cluster.nodes
         clock = Faults(leader)

@@ -8,8 +8,7 @@ import random
 import shutil
 import subprocess
 
-from harness import (BINARY, CALM, HEAVY, IN_REDIS, MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, needs_one_program, needs_raft, retry, wait_for,
-                     wait_raised)
+from harness import BINARY, CALM, HEAVY, IN_REDIS, MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, needs_raft, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from queue_help import spread
 from resp import encode
@@ -22,7 +21,6 @@ TRAITS = traits(tier='full', pbft=True)
 
 MIB, PER_MIB = 1 << 20, 16
 SETTINGS = {**CALM, **HEAVY, 'GROUPS': '1', 'REQUEST_TIMEOUT': '60s'}
-EARLIER_RELEASE = 'it starts a transfer again after each snapshot'
 
 
 def value(kind, number):
@@ -138,7 +136,6 @@ def catch_up(node, data, meanwhile=lambda mebibytes: None):
 
 @traits(all_cores=True)
 def test_a_transfer_outlasts_newer_snapshots_and_a_broken_link():
-    needs_one_program(EARLIER_RELEASE)
     with ProxiedCluster(4 if PBFT else 3, env=SETTINGS) as cluster:
         leader, away = roles(cluster)
         data = Data(leader)
@@ -164,7 +161,6 @@ def test_a_transfer_outlasts_newer_snapshots_and_a_broken_link():
 
 @traits(all_cores=True)
 def test_an_empty_node_catches_up_while_the_log_outgrows_the_state():
-    needs_one_program(EARLIER_RELEASE)
     with Cluster(env=SETTINGS) as cluster:
         leader, away = roles(cluster)
         data = Data(leader)
@@ -179,7 +175,6 @@ def test_an_empty_node_catches_up_while_the_log_outgrows_the_state():
 
 @traits(redis_store=True)
 def test_messages_that_a_follower_has_are_not_sent_again():
-    needs_one_program(EARLIER_RELEASE)
     with Cluster(env=SETTINGS) as cluster:
         leader, away = roles(cluster)
         data = Data(leader)
@@ -207,7 +202,6 @@ def peak_mib(node):
 
 @traits(all_cores=True)
 def test_catching_up_needs_memory_for_one_copy_of_the_keys():
-    needs_one_program(EARLIER_RELEASE)
     size, constant = 200, 80
     with Cluster(env={**SETTINGS, **SMALL_QUARANTINE}) as cluster:
         leader, away = roles(cluster)
@@ -226,7 +220,6 @@ def test_catching_up_needs_memory_for_one_copy_of_the_keys():
 
 @traits(redis_store=True)
 def test_a_slow_backup_reads_each_byte_once():
-    needs_one_program(EARLIER_RELEASE)
     with Cluster(env=SETTINGS) as cluster:
         leader, follower = roles(cluster)
         data = Data(leader)
@@ -257,7 +250,6 @@ def test_a_slow_backup_reads_each_byte_once():
 
 @traits(tier='default')
 def test_a_held_snapshot_is_removed_after_its_backup():
-    needs_one_program(EARLIER_RELEASE)
     needs_raft('the same code holds the snapshot')
     with Cluster(1, env={**SETTINGS, 'STATE_STORE': 'embedded'}) as cluster:
         node, = cluster.nodes
@@ -276,7 +268,6 @@ def test_a_held_snapshot_is_removed_after_its_backup():
 
 
 def test_a_transfer_that_runs_out_of_space_leaves_nothing_behind():
-    needs_one_program(EARLIER_RELEASE)
     with small_tmpfs('200m') as disk, Cluster(env={**SETTINGS, 'STATE_STORE': 'embedded'}) as cluster:
         leader, away = roles(cluster)
         data = Data(leader)

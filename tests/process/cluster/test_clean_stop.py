@@ -9,7 +9,7 @@ import re
 import signal
 
 from faults import Faults
-from harness import CALM, SLOW, Cluster, acquire, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, acquire, blocked, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import consume
 from resp import ProtocolError, encode
 from support.programs import Process, javascript, leader_of_database_0
@@ -17,7 +17,6 @@ from traits import traits
 
 TRAITS = traits(tier='extended', pbft=True)
 
-EARLIER_RELEASE = 'it does not drain its connections'
 PATIENT = {**CALM, 'REQUEST_TIMEOUT': '60s'}
 CLOSED = (OSError, ProtocolError, http.client.HTTPException)
 
@@ -91,7 +90,6 @@ def stop_under_load(cluster, nodes, round_name):
 
 @traits(redis_store=True, tls=True)
 def test_every_executed_command_is_answered():
-    needs_one_program(EARLIER_RELEASE)
     with Cluster(3, PATIENT) as cluster:
         wait_raised(cluster)
         stop_under_load(cluster, [leader_of_database_0(cluster)], 'leader')
@@ -100,7 +98,6 @@ def test_every_executed_command_is_answered():
 
 
 def test_a_removed_node_answers_sentinel_drivers_before_it_sends_them_away():
-    needs_one_program(EARLIER_RELEASE)
     needs_raft('members cannot be removed')
     with Cluster(4, PATIENT) as cluster:
         wait_raised(cluster)
@@ -186,7 +183,6 @@ def test_a_slow_write_is_answered_and_a_later_command_is_not_executed():
 
 
 def test_a_write_without_a_quorum_gets_an_error():
-    needs_one_program(EARLIER_RELEASE)
     with Cluster(3, PATIENT) as cluster:
         wait_raised(cluster)
         node = leader_of_database_0(cluster)
@@ -206,7 +202,6 @@ def test_a_write_without_a_quorum_gets_an_error():
 
 @traits(tier='full')
 def test_a_rolling_restart_duplicates_and_stalls_no_bullmq_job():
-    needs_one_program(EARLIER_RELEASE)
     with Cluster(3, PATIENT) as cluster:
         wait_raised(cluster)
         env = {'NODE_PORTS': ' '.join(str(node.resp) for node in cluster.all)}

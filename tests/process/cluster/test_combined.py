@@ -9,7 +9,7 @@ import shutil
 import signal
 
 from cluster.combined_load import OLD_NODES, OLD_VERSION, CombinedLoad
-from harness import ANY_RELEASE, PBFT, needs_one_program, needs_raft, released, wait_for, wait_raised
+from harness import PBFT, needs_one_program, needs_raft, released, wait_for, wait_raised
 from proxy import ProxiedCluster
 from traits import traits
 
@@ -93,7 +93,6 @@ def survive_all_faults(cluster, load):
 
 
 def in_a_new_cluster(settings):
-    needs_one_program('the load needs the command engine')
     with ProxiedCluster(4 if PBFT else 3, settings) as cluster:
         wait_raised(cluster)
         with CombinedLoad(cluster.nodes, SEED) as load:
@@ -102,7 +101,7 @@ def in_a_new_cluster(settings):
 
 def across_the_upgrade(settings):
     """Under PBFT the cluster raises its version by itself, as soon as the last node is replaced."""
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     old = released('a027c02')
     with ProxiedCluster(4 if PBFT else 3, settings, start=False) as cluster:
         for node in cluster.nodes:

@@ -3,7 +3,7 @@ import os
 import shutil
 
 import harness
-from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import spread
 from support.divergence import SETTINGS, VALUE, diverge, wait_compared
 from traits import traits
@@ -13,7 +13,6 @@ TRAITS = traits(tier='extended')
 
 def start_comparing():
     needs_raft('PBFT compares whole states at its checkpoints')
-    needs_one_program('released programs compare nothing')
 
 
 def test_a_leader_that_differs_stops_until_it_has_an_empty_directory():
@@ -78,7 +77,6 @@ def test_replicas_agree_after_an_upgrade_from_the_first_release():
 
 @traits(tier='default')
 def test_a_node_with_another_script_engine_is_refused():
-    needs_one_program('released programs have no fingerprint')
     with Cluster(3, env=SETTINGS) as cluster:
         odd = cluster.nodes[2]
         with open(harness.BINARY, 'rb') as stream:

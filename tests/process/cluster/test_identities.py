@@ -2,7 +2,7 @@
 import shutil
 import subprocess
 
-from harness import BINARY, Cluster, Node, free_port, needs_one_program, needs_raft, retry, wait_for
+from harness import BINARY, Cluster, Node, free_port, needs_raft, retry, wait_for
 from resp import as_map
 from support.deployment import Hosts
 from traits import traits
@@ -10,10 +10,6 @@ from traits import traits
 TRAITS = traits(tier='extended')
 
 NAMES = ['n1', 'n2', 'n3', 'n4']
-
-
-def needs_queries() -> None:
-    needs_one_program('older releases do not answer a query for the members', 12)
 
 
 def by_address(nodes: list[Node]) -> str:
@@ -69,7 +65,6 @@ def replace_n3(cluster: Cluster, members: str, host: str) -> list[Node]:
 
 def test_a_replacement_joins_with_the_host_names_of_the_manual() -> None:
     needs_raft('members are fixed')
-    needs_queries()
     with Cluster(4, start=False, env={'PEER_SECRET': 'a secret of the members'}) as cluster:
         hosts = Hosts()
         hosts.place(cluster.nodes, NAMES)
@@ -100,21 +95,18 @@ def replaces_by_address(cluster: Cluster) -> None:
 
 def test_a_list_of_addresses_need_not_show_the_new_name() -> None:
     needs_raft('members are fixed')
-    needs_queries()
     with Cluster(4, start=False) as cluster:
         replaces_by_address(cluster)
 
 
 def test_a_replacement_learns_over_tls() -> None:
     needs_raft('members are fixed')
-    needs_queries()
     with Cluster(4, start=False, tls=True, env={'TLS_PLAIN': 'clients'}) as cluster:
         replaces_by_address(cluster)
 
 
 def test_a_replacement_learns_with_keys() -> None:
     needs_raft('members are fixed')
-    needs_queries()
     with Cluster(4, start=False, pbft=True) as cluster:
         for node in cluster.nodes:
             del node.env['CONSENSUS_TYPE']
@@ -124,7 +116,6 @@ def test_a_replacement_learns_with_keys() -> None:
 def test_a_node_that_starts_before_it_is_added_is_renamed() -> None:
     """Its position makes it n3 at first. A gateway can use the same list."""
     needs_raft('members are fixed')
-    needs_queries()
     with Cluster(4, start=False) as cluster:
         n1, n2, _, n4 = cluster.nodes
         for node in n1, n2:
@@ -159,14 +150,12 @@ def rebuilds_in_another_order(cluster: Cluster) -> None:
 
 
 def test_a_rebuilt_node_may_list_the_members_in_another_order() -> None:
-    needs_queries()
     with Cluster(4, start=False) as cluster:
         rebuilds_in_another_order(cluster)
 
 
 @traits(tier='full')
 def test_a_rebuilt_pbft_replica_may_list_them_in_another_order() -> None:
-    needs_queries()
     with Cluster(4, start=False, pbft=True) as cluster:
         rebuilds_in_another_order(cluster)
 
@@ -174,7 +163,6 @@ def test_a_rebuilt_pbft_replica_may_list_them_in_another_order() -> None:
 @traits(tier='full')
 def test_ids_are_renumbered_for_a_cluster_of_hosts() -> None:
     needs_raft('the other tests cover PBFT')
-    needs_queries()
     names = ['lock-1', 'lock-2', 'lock-3']
     with Cluster(3, start=False, names=names) as cluster:
         hosts, nodes = Hosts(), cluster.nodes
@@ -189,7 +177,6 @@ def test_ids_are_renumbered_for_a_cluster_of_hosts() -> None:
 
 def test_a_replacement_with_ids_may_start_at_the_dead_members_address_before_it_is_added() -> None:
     needs_raft('members are fixed')
-    needs_queries()
     with Cluster(4, start=False) as cluster:
         n1, n2, n3, n4 = cluster.nodes
         for node in n1, n2, n3:
@@ -210,7 +197,6 @@ def expect_exit(node: Node, members: str, code: int, words: str) -> None:
 
 def test_only_a_member_gets_an_answer_and_a_name() -> None:
     needs_raft('members are fixed')
-    needs_queries()
     with Cluster(4, start=False, env={'PEER_SECRET': 'a secret of the members'}) as cluster:
         n1, n2, n4 = nodes = replace_n3(cluster, by_address(cluster.nodes[:3]), '127.0.0.1')
         n4.env['PEER_SECRET'] = 'the secret of another cluster'

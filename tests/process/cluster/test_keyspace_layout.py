@@ -5,7 +5,7 @@ import re
 import shutil
 import subprocess
 
-from harness import BINARY, CALM, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from queue_help import spread
 from resp import as_map
 from support.backups import back_up, rescue, restore, tool
@@ -57,7 +57,6 @@ def check_written(node):
 
 @traits(tier='default')
 def test_any_names_of_a_new_cluster_go_together():
-    needs_one_program('its clusters are sharded')
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)
         assert layouts_of(cluster) == {'single'}
@@ -99,7 +98,6 @@ def test_partitions_and_other_databases_still_spread():
 
 
 def test_the_layout_survives_restarts_and_a_lost_disk():
-    needs_one_program('its clusters are sharded')
     for layout, other in LAYOUTS:
         # One node's setting decides for the nodes that have none.
         with Cluster(3, per_node={'n2': {'KEYSPACE': layout}}) as cluster:
@@ -208,7 +206,6 @@ def test_a_cluster_created_with_an_earlier_release_is_sharded():
 
 def test_an_earlier_release_never_serves_in_a_single_cluster():
     needs_raft('it restores one node only; test_backup_pbft covers PBFT')
-    needs_one_program('its clusters are sharded')
     old = released('a027c02')
     with Cluster(3, env={'REQUEST_TIMEOUT': '1000'}) as cluster, Cluster(1, start=False) as new:
         write(cluster.nodes[0])

@@ -1,7 +1,7 @@
 """Follows docs/scaling.md, "Moving to other machines", and checks what CLUSTER_NODES must list afterwards."""
 import shutil
 
-from harness import CALM, PBFT, Cluster, acquire, needs_one_program, needs_raft, retry, wait_for
+from harness import CALM, PBFT, Cluster, acquire, needs_raft, retry, wait_for
 from history import Load
 from resp import as_map
 from support.deployment import Hosts, host_cluster
@@ -20,7 +20,6 @@ def replicas(node):
 
 @traits(tier='full')
 def test_nodes_move_with_their_data_where_hosts_have_names():
-    needs_one_program('it knows ids and places only')
     hosts, names = Hosts(), ['lock-1', 'lock-2', 'lock-3', 'lock-4'][:4 if PBFT else 3]
     with host_cluster(names, env=CALM) as cluster:
         hosts.place(cluster.all, names)
@@ -49,7 +48,6 @@ def test_nodes_move_with_their_data_where_hosts_have_names():
 def test_new_nodes_take_the_place_of_old_ones():
     """Replaces all machines one by one, then restarts them with outdated member lists, and replaces a lost disk."""
     needs_raft('members are fixed')
-    needs_one_program('it keeps replicas that moved away')
     env = {**CALM, 'GROUPS': '4'}
     with Cluster(3, env=env) as cluster:
         old = list(cluster.nodes)

@@ -1,5 +1,5 @@
 """NODE_TYPE: a cluster with three nodes of each type, clusters with a single type, and changing a node's type."""
-from harness import PBFT, Cluster, acquire, expect_error, needs_one_program, needs_raft, released, retry, wait_for
+from harness import PBFT, Cluster, acquire, expect_error, needs_raft, released, retry, wait_for
 from resp import as_map
 from support.growth import newcomers
 from support.layouts import check, fill, not_upgraded, typed, types_of
@@ -207,7 +207,6 @@ def test_a_node_that_joins_or_restarts_takes_what_its_type_says():
 
 @traits(tier='default')
 def test_a_type_changes_nothing_where_all_serve_everything():
-    needs_one_program('it does not divide groups among services')
     needs_raft('the start refuses another NODE_TYPE')
     with Cluster(3) as cluster:
         token = fill(cluster.nodes[0])
@@ -231,7 +230,6 @@ def test_too_few_groups_for_the_types_are_named():
 
 @traits(tier='default')
 def test_pbft_requires_the_same_node_type_on_all_nodes():
-    needs_one_program('it has no PBFT')
     with Cluster(4, names=['n1', 'n2', 'n3', 'n4'], pbft=True, env={'NODE_TYPE': 'lock_manager'}) as cluster:
         with cluster.nodes[0].client() as client:
             acquire(client, 'a', 'TTL', 60000)

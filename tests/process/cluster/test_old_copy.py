@@ -3,7 +3,7 @@ import os
 import shutil
 import signal
 
-from harness import Cluster, acquire, as_map, expect_error, needs_one_program, retry, wait_for
+from harness import Cluster, acquire, as_map, expect_error, retry, wait_for
 from support.status import wait_verdict
 from traits import traits
 
@@ -45,7 +45,6 @@ def logs_are_replicated(cluster):
 
 
 def test_a_replaced_disk_does_not_vote():
-    needs_one_program('it counts the vote of any disk', since=10)
     with Cluster(3) as cluster:
         first, second, third = cluster.all
         third.kill()
@@ -88,7 +87,6 @@ def test_a_rolled_back_node_is_detected_and_rejoins():
 
 @traits(tier='full')
 def test_pbft_peers_name_the_remedy_for_an_old_copy():
-    needs_one_program('it says that the node will rejoin', since=10)
     with Cluster(4, pbft=True) as cluster:
         first, *_, last = cluster.all
         copy = copy_of(last)

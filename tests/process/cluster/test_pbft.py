@@ -8,7 +8,7 @@ import threading
 import time
 
 from faults import Faults
-from harness import BINARY, CALM, HEAVY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, HEAVY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, released, retry, wait_for, wait_raised
 from resp import as_map
 from support.pbft import LIAR
 from traits import traits
@@ -282,7 +282,6 @@ def test_a_replica_left_alone_by_the_released_program_is_reported_and_rejoins():
 
 
 def test_a_primary_with_a_fast_clock_expires_no_key_early():
-    needs_one_program('it does not sample the clocks', since=10)
     ahead_ms, ttl_ms = 40000, 600000
     with Cluster(4, pbft=True, env={'CLOCK_SLACK': '60s'}, start=False) as cluster:
         clocks = {node: Faults(node) for node in cluster.all}
@@ -300,7 +299,6 @@ def test_a_primary_with_a_fast_clock_expires_no_key_early():
 
 
 def test_correcting_a_primary_that_is_outvoted_shortens_no_lock():
-    needs_one_program('it does not sample the clocks', since=10)
     with Cluster(4, pbft=True, env={**CALM, 'CLOCK_SLACK': '60s'}, start=False) as cluster:
         clocks = {node: Faults(node) for node in cluster.all}
         cluster.start()

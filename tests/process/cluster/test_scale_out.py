@@ -2,7 +2,7 @@
 import subprocess
 from collections import Counter
 
-from harness import BINARY, Cluster, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import BINARY, Cluster, free_port, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.growth import grow
 from traits import traits
@@ -57,7 +57,6 @@ def add_nodes(cluster, count, env=None):
 
 def start(env):
     needs_raft('the members are fixed under PBFT')
-    needs_one_program('older nodes place groups by the hash ring')
     return Cluster(3, env=env)
 
 

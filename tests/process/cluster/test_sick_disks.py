@@ -5,7 +5,7 @@ import os
 import signal
 
 from faults import Faults
-from harness import CALM, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, expect_error, free_port, needs_raft, retry, wait_for, wait_raised
 from queue_help import ack, consume
 from resp import RespError
 from support.disks import send_all, status, wait_until_it_leads_nothing
@@ -17,14 +17,12 @@ from traits import traits
 TRAITS = traits(tier='full', pbft=True)
 
 MIB = 1 << 20
-EARLIER_RELEASE = 'it does not react to a sick disk'
 PATIENT = {**CALM, 'REQUEST_TIMEOUT': '60s'}
 
 
 @contextlib.contextmanager
 def faulty_cluster(count=3, env=PATIENT):
     """Yields a started cluster whose leaders have settled, and the Faults of each node."""
-    needs_one_program(EARLIER_RELEASE)
     with Cluster(count, {**env, **SMALL_QUARANTINE}, start=False) as cluster:
         faults = {node: Faults(node) for node in cluster.all}
         cluster.start()
@@ -132,7 +130,6 @@ def test_a_leader_is_elected_although_all_disks_are_slower_than_the_election_tim
 
 
 def test_a_leader_whose_redis_hangs_hands_over():
-    needs_one_program(EARLIER_RELEASE)
     needs_raft('the disk tests cover the primary')
     with Cluster(3, PATIENT, start=False) as cluster, contextlib.ExitStack() as stack:
         stores = {node: stack.enter_context(RedisState(os.path.join(cluster.base, f'{node.name}-store'))) for node in cluster.all}
@@ -179,7 +176,6 @@ def takes_drivers(node):
 
 
 def test_consumers_get_in_when_a_backlog_has_filled_all_disks():
-    needs_one_program(EARLIER_RELEASE)
     with contextlib.ExitStack() as stack:
         places = [stack.enter_context(small_tmpfs('120m')) for _ in range(4)]
         cluster = stack.enter_context(Cluster(3, CALM, start=False))

@@ -15,7 +15,7 @@ import threading
 import time
 
 from faults import Faults
-from harness import SANITIZER, SLOW, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import SANITIZER, SLOW, needs_raft, wait_for, wait_raised
 from proxy import ProxiedCluster
 from queue_help import spread
 from support.disks import fill, give_small_disks, leave_free, status, wait_for_redundancy
@@ -197,7 +197,6 @@ def replace_disk(cluster, node):
 
 
 def check(fault, leads):
-    needs_one_program('it does not cope with an unwell node', since=10)
     needs_raft('the simulator has these faults under PBFT')
     hosts = SEVERAL_HOSTS if fault is slow_cpu else None
     with contextlib.ExitStack() as disks, ProxiedCluster(3, {'REQUEST_TIMEOUT': '60s'}, start=False, hosts=hosts) as cluster:
@@ -241,7 +240,6 @@ def test_a_follower_with_a_slow_cpu():
 
 
 def test_an_idle_node_with_a_slow_cpu_is_named():
-    needs_one_program('it does not cope with an unwell node', since=10)
     needs_raft('the measurement does not depend on the protocol')
     with ProxiedCluster(3, hosts=SEVERAL_HOSTS) as cluster, throttled(cluster.all[0]):
         wait_for('status to name the node', lambda: f'{cluster.all[0].name} lacks processor time' in status(cluster.all[1]), 45)

@@ -1,5 +1,5 @@
 """WAITAOF counts the nodes that really have a write on disk."""
-from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
 from support.keyspace import check_redissons_probe
 from traits import traits
@@ -8,7 +8,6 @@ TRAITS = traits(pbft=True)
 
 
 def test_waitaof_waits_for_a_node_that_is_down():
-    needs_one_program('it has no WAITAOF')
     with Cluster(3, env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
         wait_raised(cluster)
         others = len(cluster.all) - 1
@@ -31,7 +30,6 @@ def test_waitaof_waits_for_a_node_that_is_down():
 
 
 def test_waitaof_checks_its_arguments_and_never_blocks_a_transaction():
-    needs_one_program('it has no WAITAOF')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for line, text in {'2 0 0': 'between 0 and 1', 'x 0 0': 'not an integer', '0 -1 0': 'positive', '0 0 -1': 'negative'}.items():
@@ -41,7 +39,6 @@ def test_waitaof_checks_its_arguments_and_never_blocks_a_transaction():
 
 
 def test_a_waiting_client_is_blocked_and_not_slow():
-    needs_one_program('it has no WAITAOF')
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client, cluster.nodes[0].client() as admin:
         wait_raised(cluster)
         retry(client.cmd, 'WAITAOF', 1, 99, 50)

@@ -4,7 +4,7 @@ import pathlib
 import re
 import shutil
 
-from harness import Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import Cluster, needs_raft, retry, wait_for, wait_raised
 from history import Load
 from resp import as_map
 from support.events import Events
@@ -69,7 +69,6 @@ def remove(nodes, node):
 
 def needs_changing_members():
     needs_raft('the members are fixed')
-    needs_one_program('it knows no zones')
 
 
 def test_a_running_cluster_is_spread_over_zones_and_survives_the_loss_of_one():
@@ -156,7 +155,6 @@ def test_a_cluster_that_has_shrunk_warns_until_its_factor_is_lowered():
 
 
 def test_a_pbft_cluster_says_what_it_survives():
-    needs_one_program('it knows no zones')
     with Cluster(4, pbft=True, per_node=zones_of(*'abcd')) as cluster:
         nodes = cluster.all
         wait_survives(nodes, 1, 1)

@@ -4,7 +4,7 @@ import re
 import shutil
 import signal
 
-from harness import ANY_RELEASE, CALM, PBFT, RETRY_WORDS, Cluster, needs_one_program, needs_raft, released, retry, wait_for
+from harness import CALM, PBFT, RETRY_WORDS, Cluster, needs_one_program, needs_raft, released, retry, wait_for
 from support.growth import grow
 from support.status import can_stop, status
 from traits import traits
@@ -13,7 +13,6 @@ TRAITS = traits(pbft=True)
 
 
 def test_a_node_may_stop_while_the_others_are_enough():
-    needs_one_program('it knows no version of its own')
     with Cluster(3, env=CALM) as cluster:
         for node in cluster.all:
             assert wait_for('a yes', lambda node=node: can_stop(cluster, node.name)[0])
@@ -29,7 +28,6 @@ def test_a_node_may_stop_while_the_others_are_enough():
 @traits(tier='full')
 def test_can_stop_waits_for_a_replica_to_catch_up():
     """A node that lost its disk counts only once it has caught up, so acting on the first "yes" keeps a quorum."""
-    needs_one_program('it knows no version of its own')
     with Cluster(3, env=CALM, sharded=True) as cluster:
         first, *others, last = cluster.all
         with first.client(timeout=60) as client:
@@ -59,7 +57,7 @@ def test_a_single_node_may_not_stop():
 @traits(tier='full')
 def test_versions_of_all_nodes():
     needs_raft('there is no earlier release with it')
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     old = released()
     with Cluster(3, start=False) as cluster:
         for node in cluster.nodes:

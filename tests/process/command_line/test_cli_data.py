@@ -5,7 +5,7 @@ import signal
 import subprocess
 import time
 
-from harness import BINARY, CALM, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, SLOW, Cluster, acquire, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from queue_help import spread
 from resp import as_map
@@ -63,7 +63,6 @@ def test_queue_groups_shows_a_group_that_was_only_created_by_a_seek():
 
 @traits(tier='extended', pbft=True)
 def test_queues_are_listed_and_purged():
-    needs_one_program('it has no QUEUE.PURGE')
     with Cluster(3, env=CALM) as cluster, cluster.nodes[1].client(timeout=30) as client:
         wait_raised(cluster)
         client.cmd('QUEUE.CREATE', 'orders', 'PARTITIONS', 3, 'MAXDELIVER', 1, *spread(client.cmd))
@@ -149,7 +148,6 @@ def test_new_topics_are_reported_and_keys_are_listed():
 
 @traits(tier='full')
 def test_commands_leave_a_node_that_is_cut_off():
-    needs_one_program('it may not answer NOQUORUM')
     with ProxiedCluster(3, env={'REQUEST_TIMEOUT': f'{int(500 * SLOW)}ms'}) as cluster:
         wait_raised(cluster)
         alone = cluster.all[0]

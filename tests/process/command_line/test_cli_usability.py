@@ -3,7 +3,7 @@ import json
 import os
 import re
 
-from harness import Cluster, expect_error, needs_one_program, wait_raised
+from harness import Cluster, expect_error, wait_raised
 from test_cli import synaxis
 from traits import traits
 
@@ -42,7 +42,6 @@ def test_an_ambiguous_value_changes_nothing():
 
 
 def test_config_set_refuses_an_ambiguous_value() -> None:
-    needs_one_program('it only warns')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for name, text, clear, advice in ('work-ceiling', '2M', '2min', 'write 2min'), ('maxmemory-db3', '10', '10b', 'b for bytes'):

@@ -4,7 +4,7 @@ import pathlib
 from collections.abc import Iterator
 
 from command_line.test_cli_work import background, dead_letters, fill, has_ended
-from harness import SLOW, Cluster, needs_one_program, wait_for
+from harness import SLOW, Cluster, wait_for
 from libraries.scenarios.relay import Relay
 from libraries.scenarios.stage import happens
 from resp import as_map
@@ -29,7 +29,6 @@ def take(cluster: Cluster) -> dict[str, object]:
 
 
 def test_a_stop_returns_an_unstarted_message_beside_a_long_job() -> None:
-    needs_one_program('KEEP needs cluster version 12', since=12)
     with Cluster(1) as cluster:
         fill(cluster, 'jobs', [LONG_JOB], 'MAXDELIVER', 1, 'VISIBILITY', HOUR_MS)
         relay = Relay(cluster.nodes[0])

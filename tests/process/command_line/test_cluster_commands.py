@@ -2,7 +2,7 @@
 import json
 import subprocess
 
-from harness import ANY_RELEASE, CALM, SLOW, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
 from support.growth import groups_of, newcomers
 from support.layouts import typed, types_of
 from support.status import command, fill, run
@@ -60,7 +60,6 @@ def replicas_by_leaders(nodes):
 @traits(tier='extended')
 def test_transfer_and_refusals():
     needs_raft('it chooses its primary itself')
-    needs_one_program('it may have an older cluster version')
     with Cluster(3, env=CALM) as cluster:
         nodes, target = cluster.all, cluster.followers()[0]
         told = result(nodes, 'transfer', '0', target.name, '--wait')
@@ -91,7 +90,6 @@ def test_refusals_of_the_server():
 
 def test_add_and_remove_wait_through_a_leader_change():
     needs_raft('its members are fixed')
-    needs_one_program('it does not report its progress')
     with Cluster(3, sharded=True) as cluster:
         fill(cluster.all[0])
         new, = newcomers(cluster, ['n4'])
@@ -147,14 +145,14 @@ def upgrade_from(release, cluster):
 
 def test_upgrade_waits_for_the_nodes_with_an_older_program():
     needs_raft('the next test covers it')
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     for commit in ('3d04532', 'a027c02'):
         with Cluster(3, start=False) as cluster:
             upgrade_from(released(commit), cluster)
 
 
 def test_under_pbft_only_upgrade_applies():
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     with Cluster(4, pbft=True, start=False) as cluster:
         upgrade_from(released('a027c02'), cluster)
         for words in (('add', 'n5@127.0.0.1:1'), ('remove', 'n1'), ('transfer', '0', 'n2')):
@@ -163,7 +161,7 @@ def test_under_pbft_only_upgrade_applies():
 
 def test_against_an_older_release():
     needs_raft('its members are fixed')
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     with Cluster(4, start=False) as cluster:
         for node in cluster.all:
             node.start(released('a027c02'))
@@ -196,7 +194,7 @@ def test_add_waits_until_the_node_serves_something():
 
 def test_remove_when_the_members_do_not_report_former_members():
     needs_raft('its members are fixed')
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     old = released('a027c02')
     with Cluster(3, start=False) as cluster:
         rest = cluster.all[:2]

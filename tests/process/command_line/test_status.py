@@ -4,7 +4,7 @@ import re
 import signal
 import threading
 
-from harness import CALM, PBFT, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, PBFT, Cluster, needs_raft, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from support.growth import newcomers
 from support.status import check, fill, run, wait_verdict
@@ -22,7 +22,6 @@ def can_stop(nodes, node):
 
 
 def test_nodes_die_one_after_another():
-    needs_one_program('it does not report whether it is ready')
     with Cluster(NODES, env=CALM) as cluster:
         first, second, *_, last = nodes = cluster.all
         wait_verdict(nodes, rf'OK: {NODES} of {NODES} nodes up, (\d) of \1 groups have a leader, largest lag \d+ entries\n')
@@ -60,7 +59,6 @@ def test_nodes_die_one_after_another():
 
 
 def test_a_node_is_cut_off():
-    needs_one_program('it does not report whether it is ready')
     with ProxiedCluster(NODES, env=CALM) as cluster:
         alone = cluster.all[0] if PBFT else cluster.leader()  # The first node is the primary of view 0.
         other = next(node for node in cluster.all if node is not alone)
@@ -80,7 +78,6 @@ def test_a_node_is_cut_off():
 
 
 def test_one_link_is_down():
-    needs_one_program('it does not report whether it is ready')
     with ProxiedCluster(NODES, env=CALM) as cluster:
         first, second, *_, last = cluster.all
         wait_verdict([last], 'OK')
@@ -107,7 +104,6 @@ def test_a_frozen_node_is_down():
 
 @traits(tier='default')
 def test_what_cannot_be_asked_is_unknown():
-    needs_one_program('it does not report whether it is ready')
     with Cluster(NODES, env={**CALM, 'REQUIREPASS': 'first'}, per_node={'n2': {'REQUIREPASS': 'second'}}) as cluster:
         first = cluster.all[:1]
         wait_for('the verdict', lambda: re.match('UNKNOWN: .*n2 refuses this user or password',
@@ -120,7 +116,6 @@ def test_what_cannot_be_asked_is_unknown():
 
 
 def test_a_user_cannot_log_in_without_a_majority():
-    needs_one_program('it does not know users')
     with Cluster(NODES) as cluster:
         wait_raised(cluster)
         first, *others = cluster.all
@@ -159,7 +154,6 @@ class Observer(threading.Thread):
 
 def test_the_cluster_serves_throughout_an_add_and_a_remove():
     needs_raft('its members are fixed')
-    needs_one_program('it does not report former members')
     with Cluster(3, env=CALM, sharded=True) as cluster:
         first, second, third = cluster.all
         fill(first)

@@ -1,7 +1,7 @@
 """Tests the errors of the Redis commands that Synaxis leaves out, and ACL rules that name them."""
 import os
 
-from harness import ANY_RELEASE, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, RespError
 from streams_compare import Redis
 from support.keyspace import check_redissons_probe
@@ -17,7 +17,6 @@ RULES = '-debug +pfadd -@geo -config|rewrite -cluster|failover +debug|sleep -@js
 
 
 def test_errors_say_what_is_not_supported():
-    needs_one_program('it does not give reasons')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for line, topic in {**ABSENT, **REFUSED}.items():
@@ -38,7 +37,6 @@ def test_errors_say_what_is_not_supported():
 
 
 def test_acl_rules_may_name_absent_commands():
-    needs_one_program('it refuses such rules')
     with Cluster(1, start=False) as cluster:
         node = cluster.nodes[0]
         path = node.env['ACL_FILE'] = os.path.join(cluster.base, 'users.acl')
@@ -59,7 +57,6 @@ def test_acl_rules_may_name_absent_commands():
 
 
 def test_acl_rules_may_name_everything_that_redis_has():
-    needs_one_program('it refuses such rules')
     with Redis() as redis, Client(redis.port) as theirs, Cluster(1) as cluster, cluster.nodes[0].client() as ours:
         wait_raised(cluster)
         refused = []
@@ -73,7 +70,7 @@ def test_acl_rules_may_name_everything_that_redis_has():
 
 @traits(tier='full')
 def test_scripts_of_version_8_get_the_errors_of_its_release():
-    needs_one_program('the test chooses the releases itself', ANY_RELEASE)
+    needs_one_program('the test chooses the releases itself')
     needs_raft('the version rises by itself')
     lines = [*'PFADD PFDEBUG GEOSEARCH HGETEX MSETEX DUMP MIGRATE WAITAOF BGSAVE'.split(), 'BITCOUNT k x', 'BITPOS k 1 x']
 
@@ -95,7 +92,7 @@ def test_scripts_of_version_8_get_the_errors_of_its_release():
 
 @traits(tier='full')
 def test_an_older_node_follows_rules_that_name_absent_commands():
-    needs_one_program('the test chooses the releases itself', ANY_RELEASE)
+    needs_one_program('the test chooses the releases itself')
     needs_raft('the rules are stored in the same way')
     with Cluster(3, start=False) as cluster:
         older, newer = cluster.nodes[:2]

@@ -1,7 +1,7 @@
 """No command ignores an argument that it does not understand. The list of commands comes from the running server."""
 import re
 
-from harness import CALM, Cluster, expect_error, needs_one_program, wait_raised
+from harness import CALM, Cluster, expect_error, wait_raised
 from resp import RespError, encode
 from support.command_table import all_calls
 from traits import traits
@@ -36,7 +36,6 @@ def replies(node, calls):
 
 @traits(tier='extended')
 def test_every_command_refuses_arguments_that_it_does_not_know():
-    needs_one_program('it ignores some')
     with Cluster(1, env={**CALM, 'REQUEST_TIMEOUT': '30000'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         node, calls, accepted = cluster.nodes[0], all_calls(client), {}
@@ -56,14 +55,12 @@ def test_every_command_refuses_arguments_that_it_does_not_know():
 
 
 def test_numbers_that_change_nothing_are_still_checked():
-    needs_one_program('it ignores them')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         for line in ('WAIT x 0', 'WAIT 0 x', 'SLOWLOG GET x', 'MODULE LOAD m', 'QUIT now'):
             expect_error('ERR', client.cmd, *line.split())
 
 
 def test_shutdown_stops_the_node_only_when_it_is_asked_to():
-    needs_one_program('it ignores the arguments')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         node = cluster.nodes[0]
         assert expect_error('ERR', client.cmd, 'SHUTDOWN', 'ABORT') == 'ERR No shutdown in progress.'

@@ -2,7 +2,7 @@
 import os
 import shutil
 
-from harness import CALM, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import CALM, Cluster, needs_raft, wait_for, wait_raised
 from support.backups import back_up, restore
 from support.compat_data import make_snapshots, restart, speaker
 from traits import traits
@@ -55,7 +55,6 @@ def change_and_undo(say):
 
 @traits(tier='full')
 def test_collections_survive_snapshots_and_restarts():
-    needs_one_program('it has no collections')
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)
         say, lost = speaker(cluster.nodes[0]), cluster.nodes[2]
@@ -76,7 +75,6 @@ def test_collections_survive_snapshots_and_restarts():
 @traits(tier='extended', redis_store=True)
 def test_collections_survive_a_backup():
     needs_raft('it restores one node only; test_backup_pbft covers PBFT')
-    needs_one_program('it has no collections')
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)
         say, path = speaker(cluster.nodes[0]), os.path.join(cluster.base, 'backup')

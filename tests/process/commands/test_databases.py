@@ -7,8 +7,7 @@ import streams_script
 import test_cache
 import test_streams
 from cache_script import SCENARIOS
-from harness import (BESIDE_LEGACY, BINARY, CALM, PBFT, ROOT, SLOW, Cluster, Skip, expect_error, needs_one_program, needs_raft, released, retry,
-                     wait_for, wait_raised)
+from harness import BESIDE_LEGACY, BINARY, CALM, PBFT, ROOT, SLOW, Cluster, Skip, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked
 from resp import as_map, encode
 from streams_compare import Redis, steps_of
@@ -37,7 +36,6 @@ class Replies(test_cache.Replies):
 
 def compare(proto, env=None):
     """Runs the Redis comparison of test_cache.py in database 5."""
-    needs_one_program('test_old_version.py pins its replies')
     wrong = []
     with Redis() as redis, Cluster(3, env=env) as cluster:
         wait_raised(cluster)
@@ -74,7 +72,6 @@ class StreamReplies(streams_compare.Replies):
 
 def compare_streams(proto):
     """Runs the Redis comparison of test_streams.py in database 12."""
-    needs_one_program('test_old_version.py pins its replies')
     wrong = []
     with Redis() as redis, Cluster(1) as cluster:
         wait_raised(cluster)

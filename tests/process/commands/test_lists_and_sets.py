@@ -3,7 +3,7 @@ CLIENT TRACKING and write-back. test_random_commands.py compares their replies w
 import collections
 import contextlib
 
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, wait_raised
+from harness import CALM, SLOW, Cluster, expect_error, needs_raft, released, wait_raised
 from resp import RespError, as_map, text
 from support.layouts import not_upgraded
 from test_cache_coherence import BACK
@@ -17,7 +17,6 @@ CALL = 'return redis.call(unpack(ARGV))'
 @contextlib.contextmanager
 def started(count, env=None, **options):
     """Yields a cluster at the newest version, and a client of its first node."""
-    needs_one_program('it has no lists and sets')
     with Cluster(count, env=env or CALM, **options) as cluster, cluster.nodes[0].client(timeout=30 * SLOW) as client:
         wait_raised(cluster)
         yield cluster, client

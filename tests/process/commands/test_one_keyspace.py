@@ -1,7 +1,7 @@
 """Checks that database 0 of a new cluster behaves like one Redis, and that a pipeline needs few log entries."""
 import itertools
 
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, expect_error, needs_raft, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
 from support.transactions import together
 from traits import traits
@@ -13,7 +13,6 @@ class NewCluster(Cluster):
     """A three-node cluster with the default layout, and a RESP3 client for each node."""
 
     def __init__(self):
-        needs_one_program('it has no command engine')
         super().__init__(3, env=CALM)
 
     def __enter__(self):

@@ -10,7 +10,7 @@ import random
 import shlex
 import time
 
-from harness import CALM, HEAVY, PBFT, Cluster, Skip, needs_one_program, needs_raft, wait_raised
+from harness import CALM, HEAVY, PBFT, Cluster, Skip, needs_raft, wait_raised
 from resp import as_map
 from streams_compare import Redis, consumer_creations
 from support.comparison import LENGTH, SEED, Server, chunks, final_state, repeatable, report, same, without
@@ -142,7 +142,6 @@ class Comparison:
     """Redis and a cluster that receive the same sequences; a context manager."""
 
     def __init__(self, redis, cluster, write_back=False):
-        needs_one_program('it has no command engine')
         wait_raised(cluster)
         self.write_back, self.newer_redis = write_back, redis.version != '7.0'
         self.servers = {proto: (Server([redis.port] * 2, proto, True), Server([node.resp for node in cluster.nodes], proto, False))

@@ -1,7 +1,7 @@
 """The options that the client libraries rely on: SINCE of SET and DELEX, and ROUTES of HELLO."""
 from binascii import crc_hqx
 
-from harness import CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import CALM, PBFT, Cluster, expect_error, needs_raft, wait_for, wait_raised
 from traits import traits
 
 TRAITS = traits(tier='extended', pbft=True)
@@ -31,7 +31,6 @@ def check_later_writes(client, other):
 
 
 def test_since_refuses_a_write_only_if_its_key_has_changed():
-    needs_one_program('SINCE needs cluster version 11', since=11)
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(3) as client:
         wait_raised(cluster)
         check_later_writes(client, client)
@@ -52,7 +51,6 @@ def test_since_refuses_a_write_only_if_its_key_has_changed():
 
 
 def test_a_numbered_write_is_recognised_in_its_database():
-    needs_one_program('numbered writes need cluster version 12', since=12)
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(3) as client:
         wait_raised(cluster)
         for database in 0, 1:
@@ -70,7 +68,6 @@ def test_a_numbered_write_is_recognised_in_its_database():
 
 
 def test_since_sees_the_unflushed_writes_of_another_node():
-    needs_one_program('SINCE needs cluster version 11', since=11)
     needs_raft('PBFT has no write-back')
     with Cluster(3, env={**CALM, 'CACHE_WRITE_POLICY': 'back'}) as cluster:
         wait_raised(cluster)
@@ -87,7 +84,6 @@ def check_key_routes(client):
 
 
 def test_routes_name_the_groups_and_their_leaders():
-    needs_one_program('older releases lack ROUTES', since=11)
     needs_raft('PBFT has one group')
     with Cluster(3, env={'KEYSPACE': 'sharded'}) as cluster, cluster.nodes[0].client(3) as client:
         wait_raised(cluster)

@@ -1,12 +1,10 @@
 """A fill whose lease has passed to other clients is accepted, unless the key has been written since the lease began."""
-from harness import Cluster, needs_one_program, retry, wait_raised
+from harness import Cluster, retry, wait_raised
 from test_cache_coherence import settled
 from test_cache_lease import ENDS, LONG, POLICIES, home_of, late, lease
 from traits import traits
 
 TRAITS = traits(tier='extended', pbft=True, redis_store=True)
-
-WHY = 'slow fills are accepted from cluster version 9 on'
 
 
 def expiring_lease(client, key='k'):
@@ -15,7 +13,6 @@ def expiring_lease(client, key='k'):
 
 
 def test_the_first_of_overlapping_fills_is_stored():
-    needs_one_program(WHY)
     for env in POLICIES:
         with Cluster(3, env=env) as cluster:
             wait_raised(cluster)
@@ -32,7 +29,6 @@ def test_the_first_of_overlapping_fills_is_stored():
 
 
 def test_a_write_ends_all_earlier_leases_for_good():
-    needs_one_program(WHY)
     writes = [command for command, _ in ENDS.values() if 'ABANDON' not in command and 'COPY' not in command]
     for env in POLICIES:
         with Cluster(3, env=env) as cluster:
@@ -54,7 +50,6 @@ def test_a_write_ends_all_earlier_leases_for_good():
 
 
 def test_a_slow_fill_survives_a_change_of_leader():
-    needs_one_program(WHY)
     with Cluster(3) as cluster:
         wait_raised(cluster)
         home = home_of(cluster, 'k')

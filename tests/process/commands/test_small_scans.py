@@ -1,5 +1,5 @@
 """HSCAN, SSCAN and ZSCAN ignore COUNT for exactly those collections that Redis stores compactly by default."""
-from harness import Cluster, needs_one_program, wait_raised
+from harness import Cluster, wait_raised
 from resp import Client
 from streams_compare import Redis
 
@@ -30,7 +30,6 @@ def whole_scan(client, command, elements):
 
 
 def test_one_call_suffices_up_to_the_thresholds_of_redis():
-    needs_one_program('it returns only packed collections whole', since=10)
     within = [hash_of(512, 64, 64), zset_of(128, 64), ('SADD', range(-2 ** 63, -2 ** 63 + 512))]
     beyond = [hash_of(513, 4, 1), hash_of(100, 65, 1), hash_of(100, 4, 65), zset_of(129, 4), zset_of(100, 65),
               ('SADD', range(513)), ('SADD', strings(129, 4)), ('SADD', strings(100, 65))]

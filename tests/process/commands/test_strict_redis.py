@@ -3,7 +3,7 @@ import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import BINARY, RETRY_WORDS, ROOT, SLOW, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import BINARY, RETRY_WORDS, ROOT, SLOW, Cluster, expect_error, retry, wait_for, wait_raised
 from resp import encode
 from support.programs import leader_of_database_0, need_php
 from traits import traits
@@ -27,7 +27,6 @@ def wait_refused(node, word, *commands):
 
 @traits(tier='default')
 def test_cluster_info_is_an_error():
-    needs_one_program('it may answer CLUSTER INFO')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         assert expect_error('ERR', client.cmd, 'CLUSTER', 'INFO') == 'ERR This instance has cluster support disabled'
 
@@ -44,7 +43,6 @@ def test_the_setting_accepts_only_yes():
 
 @traits(tier='default')
 def test_a_failed_exec_is_an_error_for_each_command_only_for_phpredis():
-    needs_one_program('it may reply with one error')
     with Cluster(1, env={'KEYSPACE': 'sharded', 'GROUPS': '4'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         commands = [b'MULTI\r\n', *(b'SET %d v\r\n' % i for i in range(20)), b'EXEC\r\n']
@@ -58,7 +56,6 @@ def test_a_failed_exec_is_an_error_for_each_command_only_for_phpredis():
 
 @traits(tier='extended')
 def test_only_redis_commands_answer_noreplicas():
-    needs_one_program('it may answer NOQUORUM')
     with Cluster(3, env=IMPATIENT) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]

@@ -1,7 +1,7 @@
 """Tests CLIENT PAUSE and CLIENT UNPAUSE."""
 import contextlib
 
-from harness import Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
 
 HOUR_MS = 3600 * 1000
@@ -9,7 +9,6 @@ HOUR_MS = 3600 * 1000
 
 @contextlib.contextmanager
 def new_cluster(count):
-    needs_one_program('it cannot pause')
     needs_raft('CLIENT PAUSE is refused')
     with Cluster(count, env={'REQUEST_TIMEOUT': '30000'}) as cluster, cluster.nodes[0].client(timeout=60) as admin:
         wait_raised(cluster)

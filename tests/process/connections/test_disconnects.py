@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 
-from harness import CALM, NO_ELECTIONS, SLOW, Cluster, acquire, blocked, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, NO_ELECTIONS, SLOW, Cluster, acquire, blocked, needs_raft, retry, wait_for, wait_raised
 from queue_help import spread
 from resp import Client, as_map, encode
 from test_cache_coherence import settled
@@ -29,7 +29,6 @@ def http(method, path, body=''):
 
 
 def test_a_half_closed_client_gets_its_replies():
-    needs_one_program('it closes at once')
     with Cluster(3, env=CALM) as cluster:
         first, other = cluster.nodes[0], cluster.nodes[1]
         retry(other.client().cmd, 'SET', 'big', b'b' * 1_000_000)
@@ -46,7 +45,6 @@ def test_a_half_closed_client_gets_its_replies():
 
 def test_a_half_close_ends_blocking_pops():
     """When a BullMQ worker closes, ioredis half-closes its connection and waits for the server to close it."""
-    needs_one_program('blocking pops need cluster version 8')
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)
         for node in cluster.nodes:
@@ -59,7 +57,6 @@ def test_a_half_close_ends_blocking_pops():
 
 @traits(tier='extended')
 def test_a_half_close_ends_waits_for_entries_messages_and_fills():
-    needs_one_program('earlier releases keep serving such a client')
     waits = ['XREAD BLOCK 0 STREAMS s $', 'XREAD BLOCK 0 STREAMS s none $ $', 'XREADGROUP GROUP g c BLOCK 0 STREAMS s >',
              'XREADGROUP GROUP g c BLOCK 0 NOACK STREAMS s s2 > >', 'QUEUE.CONSUME t GROUP g CONSUMER c BLOCK 0',
              'QUEUE.CONSUME t GROUP shared CONSUMER c BLOCK 0 SHARED', 'BLMOVE a b LEFT LEFT 0', 'CACHE.LEASE k WAIT 60000']

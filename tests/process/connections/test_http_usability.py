@@ -8,7 +8,7 @@ import html.parser
 import urllib.parse
 import urllib.request
 
-from harness import PBFT, Cluster, needs_one_program, wait_for
+from harness import PBFT, Cluster, wait_for
 from openapi import Checked
 from traits import traits
 
@@ -31,7 +31,6 @@ def in_flight(door, group, topic='mail'):
 
 
 def test_ack_nack_and_extend_need_only_the_message_id():
-    needs_one_program('it takes receipts only')
     with Cluster(3) as cluster:
         door, other = Checked(cluster.nodes[0]), Checked(cluster.nodes[1])
         sent = publish(door, 'one', key='k')
@@ -52,7 +51,6 @@ def test_ack_nack_and_extend_need_only_the_message_id():
 
 
 def test_ack_needs_a_consumer_group_if_several_hold_the_message():
-    needs_one_program('it takes receipts only')
     with Cluster(3) as cluster:
         door = Checked(cluster.nodes[0])
         sent = publish(door, 'x')
@@ -67,7 +65,6 @@ def test_ack_needs_a_consumer_group_if_several_hold_the_message():
 
 
 def test_messages_that_are_not_there():
-    needs_one_program('it takes receipts only')
     with Cluster(1) as cluster:
         door = Checked(cluster.nodes[0])
         publish(door, 'x')
@@ -83,7 +80,6 @@ def test_messages_that_are_not_there():
 
 
 def test_responses_can_be_reused_as_requests():
-    needs_one_program('it refuses fields that it does not need')
     with Cluster(1) as cluster:
         door = Checked(cluster.nodes[0])
         publish(door, 'x', headers={'a': 'b'})
@@ -109,7 +105,6 @@ def test_responses_can_be_reused_as_requests():
 
 def test_invalid_fields_are_reported_in_a_fixed_order():
     """Makes every field invalid, and then removes the reported one until none is left."""
-    needs_one_program('it has fewer fields')
     cases = [
         ('/lock/acquire', {'resource_id': 'r'}, 'lock_type client_id ttl wait_ms max_hold_ms session meta once key permits'),
         ('/publish', {'topic': 't', 'payload': 'x'}, 'messages encoding id delay_ms key priority fence headers'),
@@ -148,7 +143,6 @@ def test_names_of_any_characters():
 
 
 def test_a_topic_name_may_look_like_a_route():
-    needs_one_program('it takes %2F for a slash')
     with Cluster(1) as cluster:
         door = Checked(cluster.nodes[0])
         publish(door, 'x', topic='a/dlq')
@@ -177,7 +171,6 @@ class Links(html.parser.HTMLParser):
 
 
 def test_the_status_page():
-    needs_one_program('it has none')
     with Cluster(3) as cluster:
         node = cluster.nodes[0]
         status, page = Checked(node).request('GET', '/')
@@ -199,7 +192,6 @@ def head_of(node, path):
 
 
 def test_the_consoles_files():
-    needs_one_program('it has none')
     with Cluster(1, env={'REQUIREPASS': 'secret'}) as cluster:
         node = cluster.nodes[0]
         del node.env['REQUIREPASS']
@@ -219,7 +211,6 @@ def test_the_consoles_files():
 
 
 def test_probes_need_no_password_and_details_do():
-    needs_one_program('it wants the password for /health')
     with Cluster(3, env={'REQUIREPASS': 'secret'}) as cluster:
         node = cluster.nodes[0]
         password = node.env.pop('REQUIREPASS')

@@ -4,7 +4,7 @@ import signal
 import time
 
 from faults import Faults
-from harness import NO_ELECTIONS, RETRY_WORDS, SLOW, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import NO_ELECTIONS, RETRY_WORDS, SLOW, Cluster, expect_error, retry, wait_for, wait_raised
 from proxy import ProxiedCluster, Proxy
 from resp import as_map, encode
 from support.disks import send_all
@@ -22,7 +22,6 @@ NO_LEADER = (*RETRY_WORDS, 'UNCERTAIN')
 @contextlib.contextmanager
 def started(env, **options):
     """Yields the proxy, the leader of group 0 and its followers."""
-    needs_one_program('it loses or reorders these requests', since=10)
     with ProxiedCluster(3, {'GROUPS': '1', **env}, **options) as cluster:
         wait_raised(cluster)
         leader = cluster.preferred_leader()
@@ -212,7 +211,6 @@ def test_pipelined_waiters_for_one_lock_share_a_commit_and_keep_their_order():
 
 
 def test_waiters_of_sessions_that_their_group_knows_share_a_commit():
-    needs_one_program('it does not report the places of waiters', since=10)
     with Cluster(1, env={'GROUPS': '4', 'REQUEST_TIMEOUT': '60s'}, sharded=True, start=False) as cluster:
         node = cluster.nodes[0]
         disk = Faults(node)
@@ -262,7 +260,6 @@ def test_the_partitions_of_a_slow_leader_are_delivered_in_order():
 
 
 def test_a_gateway_keeps_its_subscribers_while_its_link_keeps_breaking():
-    needs_one_program('it has no gateways', since=10)
     timeout_s = int(15 * SLOW)
     with ProxiedCluster(3, {'REQUEST_TIMEOUT': f'{timeout_s}s'}, proxy=lambda names: Proxy([*names, 'gateway'])) as cluster:
         wait_raised(cluster)
@@ -281,7 +278,6 @@ def test_a_gateway_keeps_its_subscribers_while_its_link_keeps_breaking():
 
 
 def test_publishes_through_a_gateway_keep_their_order():
-    needs_one_program('it has no gateways', since=10)
     with ProxiedCluster(3, {'GROUPS': '1', **NO_ELECTIONS}, proxy=lambda names: Proxy([*names, 'gateway'])) as cluster:
         wait_raised(cluster)
         former = cluster.preferred_leader()

@@ -4,7 +4,7 @@ import resource
 import socket
 import subprocess
 
-from harness import CALM, MEMORY_SLACK, SLOW, Cluster, Node, Skip, expect_error, needs_one_program, tls_settings, wait_for
+from harness import CALM, MEMORY_SLACK, SLOW, Cluster, Node, Skip, expect_error, tls_settings, wait_for
 from resp import Client, RespError, as_map, encode
 from support.gateways import GatewayCluster
 from support.status import run
@@ -39,7 +39,6 @@ def fill_with_connections(node, client, stack):
 
 
 def test_maxclients_limits_the_connections():
-    needs_one_program('older nodes have no MAXCLIENTS')
     with Cluster(1, env={**CALM, 'MAXCLIENTS': '20'}) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
         client = stack.enter_context(node.client())
@@ -52,7 +51,6 @@ def test_maxclients_limits_the_connections():
 
 
 def test_maxclients_is_lowered_to_the_limit_on_open_files():
-    needs_one_program('older nodes have no MAXCLIENTS')
     with Cluster(1, env={'MAXCLIENTS': '50000'}, wrapper=['prlimit', '--nofile=300:1000']) as cluster:
         with cluster.nodes[0].client() as client:
             assert shown_limit(client) == 744
@@ -62,7 +60,6 @@ def test_maxclients_is_lowered_to_the_limit_on_open_files():
 @traits(tier='extended')
 def test_fifty_thousand_connections():
     """Where the system allows fewer open files, this uses as many as it allows."""
-    needs_one_program('older nodes have no MAXCLIENTS')
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     if hard < 11_000:
         raise Skip('the system allows too few open files')
@@ -94,7 +91,6 @@ def leak(node: Node, stack: contextlib.ExitStack) -> None:
 
 @traits(tier='extended')
 def test_an_administrator_closes_leaked_connections() -> None:
-    needs_one_program('it has no spare connections', since=12)
     env = {'MAXCLIENTS': '10', 'REQUIREPASS': 'right', 'GATEWAY_SECRET': 'a' * 32}
     with GatewayCluster(1, env, start=False) as cluster, contextlib.ExitStack() as stack:
         member = cluster.all[0]
@@ -128,7 +124,6 @@ def test_an_administrator_closes_leaked_connections() -> None:
 
 
 def test_a_command_passes_over_a_full_node() -> None:
-    needs_one_program('it closes the connection before the error is read', since=12)
     with Cluster(1, env={'MAXCLIENTS': '10'}) as full, Cluster(1) as free, contextlib.ExitStack() as stack:
         leak(full.nodes[0], stack)
         done = run([full.nodes[0], free.nodes[0]], 'cache', 'set', 'k', 'v')
@@ -136,7 +131,6 @@ def test_a_command_passes_over_a_full_node() -> None:
 
 
 def test_a_leak_cannot_hold_the_spare_connections() -> None:
-    needs_one_program('it has no spare connections', since=12)
     with Cluster(1, env={**CALM, 'MAXCLIENTS': '10'}) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
         leak(node, stack)

@@ -5,7 +5,7 @@ tests/nodes/test_openapi.c checks that the document lists exactly the server's r
 import http.client
 import subprocess
 
-from harness import PBFT, Cluster, needs_one_program, wait_for
+from harness import PBFT, Cluster, wait_for
 from openapi import Checked, answers_of, load
 from support.api_stories import operations, story
 from test_drivers import node_modules
@@ -13,7 +13,6 @@ from traits import traits
 
 
 def test_every_operation_answers_as_described():
-    needs_one_program('it has fewer operations')
     with Cluster(3) as cluster:
         door = Checked(cluster.nodes[0])
         story(door, Checked(cluster.nodes[1]))
@@ -25,7 +24,6 @@ def test_every_operation_answers_as_described():
 
 def test_every_refusal_is_as_described():
     """Sends requests without a password, with a wrong one, with a malformed body, and without the required fields."""
-    needs_one_program('it wants the password for other paths')
     with Cluster(1, env={'REQUIREPASS': 'secret'}) as cluster:
         node = cluster.nodes[0]
         door = Checked(node)
@@ -44,7 +42,6 @@ def test_every_refusal_is_as_described():
 
 
 def test_no_majority_is_as_described():
-    needs_one_program('it answers otherwise')
     with Cluster(3, env={'REQUEST_TIMEOUT': '200ms'}) as cluster:
         door = Checked(cluster.nodes[0])
         for other in cluster.nodes[1:] + (cluster.all[3:] if PBFT else []):

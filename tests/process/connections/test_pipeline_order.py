@@ -5,7 +5,7 @@ import re
 import signal
 import socket
 
-from harness import SLOW, Cluster, acquire, needs_one_program, retry, wait_for, wait_raised
+from harness import SLOW, Cluster, acquire, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
 from traits import traits
 
@@ -30,7 +30,6 @@ def lock(client, name):
 
 
 def test_commands_see_the_earlier_ones_of_their_pipeline():
-    needs_one_program('its commands overtake each other')
     with Cluster(3, env={'REQUEST_TIMEOUT': '20000'}) as cluster:
         wait_raised(cluster)
         for turn, node in enumerate(cluster.nodes * 2):
@@ -147,7 +146,6 @@ def test_pipelined_http_requests_see_the_earlier_ones():
 
 def test_a_client_that_fills_every_batch_does_not_starve_the_others():
     """Each script's reply uses up a batch. The node is paused so that it receives both pipelines in the same turn."""
-    needs_one_program('it has no batches')
     with Cluster(1, env={'REQUEST_TIMEOUT': '20000'}) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -164,7 +162,6 @@ def test_a_client_that_fills_every_batch_does_not_starve_the_others():
 
 
 def test_script_exists_does_not_see_a_later_script_in_another_group():
-    needs_one_program('it stores scripts differently')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()

@@ -1,7 +1,7 @@
 """CLIENT TRACKING and the writes of the tracking client itself, flushes, and streams that the queue changes."""
 import contextlib
 
-from harness import NO_ELECTIONS, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import NO_ELECTIONS, Cluster, needs_raft, wait_for, wait_raised
 from resp import encode
 from support.pubsub_help import transaction
 from test_cache_bcast import drain
@@ -18,7 +18,6 @@ K = [['invalidate', ['k']]]
 @contextlib.contextmanager
 def calm_cluster(**settings):
     needs_raft('PBFT has no CLIENT TRACKING')
-    needs_one_program('an older leader does not say whose write has caused an invalidation')
     with Cluster(3, env={**LONG, **NO_ELECTIONS, **settings}) as cluster:
         wait_raised(cluster)
         yield cluster, settled(cluster)[0]
@@ -50,7 +49,6 @@ def test_the_reply_to_a_write_precedes_its_invalidation():
 
 @traits(tier='default')
 def test_a_write_later_in_the_entry_of_a_read_is_invalidated():
-    needs_one_program('it takes a read to have seen its whole entry', since=11)
     with calm_cluster() as (cluster, _), tracking(cluster.nodes[0]) as client:
         for command in ('MULTI',), ('GET', 'k'), ('SET', 'k', 'new'), ('EXEC',):
             client.cmd(*command)

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import tempfile
 
-from harness import ANY_RELEASE, BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import as_map
 from support.deployment import Hosts, host_cluster
 from support.redis_state import RedisState
@@ -161,7 +161,6 @@ def start_again(cluster):
 @traits(tier='full')
 def test_hosts_are_the_names_of_nodes():
     """Nodes keep their names with NODE_ID, without it, and when CLUSTER_NODES repeats the host names as IDs."""
-    needs_one_program('it knows ids and places only')
     hosts, names = Hosts(), ['lock-1', 'lock-2', 'lock-3', 'lock-4'][:4 if PBFT else 3]
     with host_cluster(names) as cluster:
         hosts.place(cluster.nodes, names)
@@ -184,7 +183,7 @@ def test_hosts_are_the_names_of_nodes():
 def test_a_released_cluster_keeps_its_names():
     """The earlier release named the hosts n1, n2 and n3. Those names stay if NODE_ID is a host name or unset."""
     needs_raft('there is no earlier release with it')
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     hosts, names, old = Hosts(), ['lock-1', 'lock-2', 'lock-3'], released()
     with host_cluster(names) as cluster:
         hosts.place(cluster.nodes, names)
@@ -204,7 +203,6 @@ def test_a_released_cluster_keeps_its_names():
 def test_a_cluster_of_hosts_grows():
     """CLUSTER.ADD accepts a member in the same host:port form as CLUSTER_NODES."""
     needs_raft('members are fixed')
-    needs_one_program('it knows ids and places only')
     hosts, names = Hosts(), ['lock-1', 'lock-2', 'lock-3', 'queue-1']
     with host_cluster(names) as cluster:
         hosts.place(cluster.nodes, names)

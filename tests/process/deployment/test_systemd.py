@@ -8,14 +8,13 @@ import signal
 import socket
 import subprocess
 
-from harness import ROOT, SLOW, Cluster, Skip, acquire, needs_one_program
+from harness import ROOT, SLOW, Cluster, Skip, acquire
 from support.deployment import Listener
 
 UNIT = os.path.join(ROOT, 'deploy', 'systemd', 'synaxis.service')
 
 
 def test_a_node_notifies_systemd_of_its_state():
-    needs_one_program('it says nothing')
     listener = Listener(f'@synaxis-test-{os.getpid()}')
     with Cluster(1, start=False, env=listener.env) as cluster:
         node = cluster.nodes[0].start()
@@ -37,7 +36,6 @@ def test_a_node_notifies_systemd_of_its_state():
 
 
 def test_a_node_that_has_data_starts_again():
-    needs_one_program('it says nothing')
     listener = Listener(f'@synaxis-test-{os.getpid()}')
     with Cluster(1, start=False, env=listener.env) as cluster:
         node = cluster.nodes[0].start()
@@ -50,7 +48,6 @@ def test_a_node_that_has_data_starts_again():
 
 
 def test_a_cluster_without_a_majority_says_so():
-    needs_one_program('it says nothing')
     listener = Listener(f'@synaxis-test-{os.getpid()}')
     with Cluster(3, start=False, per_node={'n1': listener.env}) as cluster:
         cluster.nodes[0].start()
@@ -69,7 +66,6 @@ def status_of(node):
 
 
 def test_a_node_drops_unneeded_privileges():
-    needs_one_program('it keeps all')
     with Cluster(2, per_node={'n2': {'SECCOMP': 'off', 'CORE_DUMPS': 'on'}}) as cluster:
         confined, free = cluster.nodes
         threads = status_of(confined)

@@ -6,7 +6,7 @@ import os
 import signal
 from pathlib import Path
 
-from harness import BINARY, ROOT, SLOW, Cluster, needs_one_program, retry, wait_for, wait_raised
+from harness import BINARY, ROOT, SLOW, Cluster, retry, wait_for, wait_raised
 from resp import as_map, text
 from support.programs import Process, celery_worker, leader_of_database_0, python
 from test_drivers import run
@@ -35,7 +35,6 @@ worker.main()
 @contextlib.contextmanager
 def example_cluster():
     """Yields the leader, which the examples connect to, a client of another node, and the examples' environment."""
-    needs_one_program('the examples need cluster version 8')
     with Cluster(3) as cluster:
         wait_raised(cluster)
         leader = leader_of_database_0(cluster)
@@ -107,7 +106,6 @@ def payment_worker(env, interrupted_by=None):
 
 def publish_payments(client, amounts):
     """Creates the topic with a short visibility timeout, publishes the amounts for ann, and returns the messages' IDs."""
-    needs_one_program('its clusters spread topics by default')
     client.cmd('QUEUE.CREATE', PAYMENTS, 'VISIBILITY', int(500 * SLOW), 'BACKOFF', 10, 'MAXDELIVER', 1000)
     return text(client.cmd('QUEUE.PUBLISHBATCH', PAYMENTS, len(amounts), *amounts, 'KEY', 'ann'))
 

@@ -4,7 +4,7 @@ import os
 import re
 import signal
 
-from harness import CALM, ROOT, SLOW, Skip, needs_one_program, wait_for
+from harness import CALM, ROOT, SLOW, Skip, wait_for
 from resp import text
 from support.gateways import behind_gateways
 from support.manual_examples import GO
@@ -21,7 +21,6 @@ SHORT_MS = int(3000 * SLOW)  # A lock or a delivery of this length expires durin
 @contextlib.contextmanager
 def example(name, members=1):
     """Builds an example, and yields a cluster, its gateway and a function that starts the example."""
-    needs_one_program('gateways need cluster version 10', since=10)
     need('go')
     if not os.path.isdir(f'{GO}/src/github.com/gomodule/redigo'):
         raise Skip('golang-github-gomodule-redigo-dev is not installed')

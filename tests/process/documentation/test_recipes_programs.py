@@ -5,7 +5,7 @@ import shlex
 import signal
 
 from documentation.test_examples_go import example, send, token_of, unfinished
-from harness import ROOT, SLOW, needs_one_program, wait_for
+from harness import ROOT, SLOW, wait_for
 from streams_compare import Redis
 from support.import_support import pipeline
 from support.manual_examples import RUN, is_missing, read
@@ -101,7 +101,6 @@ def test_a_celery_task_that_fails_is_retried():
 
 
 def test_the_python_examples_go_through_a_rolling_restart():
-    needs_one_program('its clusters spread topics by default')
     with shell(3) as sh:
         sh.env['PYTHONPATH'] = f'{ROOT}/examples'
         sh.script('bin/python3', f'exec {python("redis")[0]} -m "${{1%.py}}" "${{@:2}}"')

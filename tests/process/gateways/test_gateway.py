@@ -3,7 +3,7 @@ import signal
 import socket
 import subprocess
 
-from harness import BINARY, acquire, blocked, expect_error, free_port, needs_one_program, wait_for
+from harness import BINARY, acquire, blocked, expect_error, free_port, wait_for
 from queue_help import spread
 from resp import as_map, encode
 from support.blocking import info
@@ -44,7 +44,6 @@ def test_keys_transactions_and_large_values():
 
 
 def test_cache_invalidate_counts_the_copies_that_it_drops() -> None:
-    needs_one_program('earlier leaders do not count the copies', since=11)
     with behind_gateways(1) as (cluster, gateway), gateway.client() as client:
         def drops_copies(count: int) -> bool:
             client.cmd('SET', 'k', 'v')

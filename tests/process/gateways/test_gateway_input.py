@@ -3,7 +3,7 @@ import contextlib
 import itertools
 import struct
 
-from harness import free_port, needs_one_program, wait_for
+from harness import free_port, wait_for
 from resp import RespError
 from support.command_table import all_calls
 from support.gateways import FrameRelay, behind_gateways
@@ -113,7 +113,6 @@ def test_damaged_polls_for_changed_keys_abort_no_member() -> None:
 
 
 def test_false_reports_add_few_series_and_no_lines() -> None:
-    needs_one_program('it reads no reports', since=11)
     numbers = itertools.count(1_000_000)
 
     def claim(relay: FrameRelay, release: bytes) -> None:

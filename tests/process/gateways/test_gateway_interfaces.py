@@ -5,7 +5,7 @@ import subprocess
 from collections.abc import Callable
 from typing import Any
 
-from harness import BINARY, Node, needs_one_program
+from harness import BINARY, Node
 from resp import RespError
 from support.api_stories import operations, story
 from support.command_table import Call, all_calls
@@ -86,7 +86,6 @@ def walk_commands() -> tuple[Answers, Answers]:
 
 
 def test_every_command_works_or_says_where_to_go() -> None:
-    needs_one_program('its members lack some commands', since=11)
     check_answers_agree(walk_commands)
 
 
@@ -122,7 +121,6 @@ def walk_routes() -> tuple[Answers, Answers]:
 
 
 def test_every_route_works_or_says_where_to_go() -> None:
-    needs_one_program('its members lack some routes', since=11)
     check_answers_agree(walk_routes)
 
 

@@ -6,7 +6,7 @@ import signal
 import time
 
 from gateways.test_gateway_access import NEW_SECRET, SECRET, logs_in, restart
-from harness import CALM, Node, free_port, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Node, free_port, retry, wait_for, wait_raised
 from resp import as_map
 from support.gateway_links import ProxiedGatewayCluster
 from support.gateways import FrameRelay, behind_gateways
@@ -28,7 +28,6 @@ def wait_until_asked(seed: FrameRelay, times: int) -> None:
 
 
 def test_gateways_reach_a_leader_that_is_being_removed() -> None:
-    needs_one_program('its members do not list removed ones', since=11)
     with ProxiedGatewayCluster(2, {**CALM, 'GROUPS': '1', 'REPLICATION_FACTOR': '1', 'REQUEST_TIMEOUT': '30s'}) as cluster:
         wait_raised(cluster)
         running, leaving = cluster.gateway(), cluster.leader()

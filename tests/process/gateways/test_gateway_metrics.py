@@ -3,17 +3,13 @@ import contextlib
 import json
 import re
 
-from harness import Node, expect_error, free_port, needs_one_program, released, tls_settings, wait_for, wait_raised
+from harness import Node, expect_error, free_port, released, tls_settings, wait_for, wait_raised
 from resp import encode
 from support.gateways import FrameRelay, GatewayCluster, behind_gateways
 from support.monitoring import RULES, Prometheus, as_grafana, dashboards
 from traits import traits
 
 REQUESTS, LATENCY = 'synaxis_via_gateway_requests_total', 'synaxis_via_gateway_operation_latency_seconds_count'
-
-
-def needs_metrics() -> None:
-    needs_one_program('its gateways pass no metrics to the members', since=12)
 
 
 def total(nodes: list[Node], name: str, labels: str) -> int:
@@ -33,7 +29,6 @@ def read(gateway: Node, times: int) -> None:
 
 @traits(tier='extended')
 def test_each_request_is_counted_once_across_restarts() -> None:
-    needs_metrics()
     with behind_gateways(2) as (cluster, first, second):
         members = cluster.all
         read(first, 100)
@@ -61,7 +56,6 @@ def test_each_request_is_counted_once_across_restarts() -> None:
 
 
 def test_a_batch_that_a_link_loses_is_sent_again() -> None:
-    needs_metrics()
     with behind_gateways(0, members=1) as (cluster,), FrameRelay(free_port(), cluster.all[0]) as relay:
         member, gateway = cluster.all[0], cluster.gateway(CLUSTER_NODES=f'127.0.0.1:{relay.port}')
         with gateway.client() as client:
@@ -74,7 +68,6 @@ def test_a_batch_that_a_link_loses_is_sent_again() -> None:
 
 
 def test_members_show_the_certificates_and_consumers_of_gateways() -> None:
-    needs_metrics()
     secret = {'GATEWAY_SECRET': 'a' * 32}
     with GatewayCluster(1, secret, start=False) as cluster:
         member = cluster.all[0]
@@ -98,7 +91,6 @@ def test_members_show_the_certificates_and_consumers_of_gateways() -> None:
 
 @traits(tier='extended')
 def test_requests_go_to_the_members_that_can_count_them() -> None:
-    needs_metrics()
     old = released('5c298e9')
     with GatewayCluster(3, start=False) as cluster:
         for member in cluster.all[1:]:
@@ -116,7 +108,6 @@ def test_requests_go_to_the_members_that_can_count_them() -> None:
 
 @traits(tier='full')
 def test_panels_agree_whether_or_not_gateways_are_scraped() -> None:
-    needs_metrics()
     tiles = {panel['title']: panel['targets'][0]['expr'] for board in dashboards().values() for panel in board['panels'] if 'targets' in panel}
     with GatewayCluster(3) as cluster, contextlib.ExitStack() as stack:
         wait_raised(cluster)

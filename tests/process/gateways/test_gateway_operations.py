@@ -4,7 +4,7 @@ import re
 import signal
 import subprocess
 
-from harness import BINARY, Node, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BINARY, Node, expect_error, released, retry, wait_for, wait_raised
 from resp import Client, RespError
 from support.gateway_links import ProxiedGatewayCluster
 from support.gateways import GatewayCluster, behind_gateways
@@ -31,10 +31,6 @@ def status(node: Node, *options: str) -> str:
     return subprocess.run([BINARY, 'status', '--nodes', f'127.0.0.1:{node.resp}', *options], capture_output=True, text=True, check=False).stdout
 
 
-def needs_reports() -> None:
-    needs_one_program('it exchanges no reports with gateways', since=11)
-
-
 def fill(client: Client) -> int:
     """Writes keys until one is refused, and returns how many were stored."""
     for stored in range(1000):
@@ -47,7 +43,6 @@ def fill(client: Client) -> int:
 
 
 def test_info_shows_the_cluster_as_a_member_does() -> None:
-    needs_reports()
     with behind_gateways(members=1, env={'CACHE_MEMORY': '16mb'}) as (cluster, gateway), gateway.client() as client:
         member = cluster.all[0]
         client.cmd('SET', 'brief', 1, 'PX', 1)
@@ -69,7 +64,6 @@ def test_info_shows_the_cluster_as_a_member_does() -> None:
 
 
 def test_info_adds_up_shards_and_omits_what_it_does_not_know() -> None:
-    needs_reports()
     env = {'CACHE_MEMORY': '16mb', 'REPLICATION_FACTOR': '1', 'GROUPS': '12'}
     with behind_gateways(env=env, sharded=True) as (cluster, gateway), gateway.client() as client:
         stored = fill(client)
@@ -102,7 +96,6 @@ def add_users(admin: Client) -> None:
 
 @traits(tier='default')
 def test_client_kill_user_reaches_gateways_with_its_filters() -> None:
-    needs_reports()
     with behind_gateways(0, members=1, env={'GATEWAY_SECRET': SECRET}) as (cluster,), cluster.all[0].client() as admin:
         add_users(admin)
         gateway = cluster.gateway(GATEWAY_SECRET=SECRET)
@@ -118,7 +111,6 @@ def test_client_kill_user_reaches_gateways_with_its_filters() -> None:
 
 
 def test_a_gateway_without_a_link_applies_a_kill_once_on_its_return() -> None:
-    needs_reports()
     with behind_gateways(0, members=1, env={'GATEWAY_SECRET': SECRET}) as (cluster,), cluster.all[0].client() as admin:
         add_users(admin)
         gateway = cluster.gateway(GATEWAY_SECRET=SECRET)
@@ -147,7 +139,6 @@ def test_a_gateway_without_a_link_applies_a_kill_once_on_its_return() -> None:
 
 @traits(tier='default')
 def test_members_report_failures_releases_and_the_old_secret() -> None:
-    needs_reports()
     with behind_gateways(0, members=1, env={'GATEWAY_SECRET': NEW_SECRET, 'GATEWAY_SECRET_OLD': SECRET}) as (cluster,):
         member = cluster.all[0]
         cluster.gateway(GATEWAY_SECRET=NEW_SECRET)
@@ -170,7 +161,6 @@ def test_members_report_failures_releases_and_the_old_secret() -> None:
 
 
 def test_a_broken_link_is_reported_unless_its_member_is_down() -> None:
-    needs_reports()
     with ProxiedGatewayCluster(3) as cluster:
         wait_raised(cluster)
         gateway, (first, _, last) = cluster.gateway(), cluster.all
@@ -188,7 +178,6 @@ def test_a_broken_link_is_reported_unless_its_member_is_down() -> None:
 
 @traits(tier='full')
 def test_figures_that_an_old_release_lacks_are_not_shown_as_zero() -> None:
-    needs_reports()
     old = released('0f1b047')
     with GatewayCluster(3, start=False) as cluster:
         for member in cluster.all:
@@ -211,7 +200,6 @@ def test_figures_that_an_old_release_lacks_are_not_shown_as_zero() -> None:
 
 @traits(tier='full')
 def test_scraped_gateways_are_not_taken_for_members() -> None:
-    needs_reports()
     with behind_gateways(2, members=1) as (cluster, beside, apart):
         jobs = {'synaxis': [cluster.all[0], beside], 'gateways': [apart]}
         scrapes = [{'job_name': job, 'static_configs': [{'targets': [f'127.0.0.1:{node.http}' for node in nodes]}]} for job, nodes in jobs.items()]

@@ -12,7 +12,6 @@ SECRET = {'GATEWAY_SECRET': 'the-secret-of-gateways'}
 
 
 def test_a_subscriber_gets_a_message_from_before_a_restart() -> None:
-    needs_one_program('it has fixed timers', since=11)
     with behind_gateways(members=1) as (cluster, gateway), gateway.client() as subscriber:
         subscriber.cmd('SUBSCRIBE', 'news')
         gateway.freeze()
@@ -29,7 +28,6 @@ def test_a_subscriber_gets_a_message_from_before_a_restart() -> None:
 
 @traits(tier='extended')
 def test_logins_and_long_values_wait_for_the_access_rules() -> None:
-    needs_one_program('it has fixed timers', since=11)
     with behind_gateways(0, members=1, env={**SECRET, 'REQUIREPASS': 'password'}) as (cluster,):
         with cluster.all[0].client() as admin:
             admin.cmd('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '+@all')

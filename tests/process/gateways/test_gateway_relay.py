@@ -1,7 +1,7 @@
 """Tests that a gateway serves through another member while its link to the leader is broken."""
 from typing import get_args
 
-from harness import Node, expect_error, needs_one_program, needs_raft, tls_settings, wait_for, wait_raised
+from harness import Node, expect_error, needs_raft, tls_settings, wait_for, wait_raised
 from resp import encode
 from support.gateway_links import LinkFault, ProxiedGatewayCluster
 from traits import traits
@@ -19,7 +19,6 @@ def is_relayed(gateway: Node, member: Node) -> bool:
 @traits(tier='full')
 def test_clients_notice_neither_a_broken_link_nor_its_repair() -> None:
     needs_raft('gateways need Raft')
-    needs_one_program('older members do not relay', since=11)
     with ProxiedGatewayCluster(3, SETTINGS) as cluster:
         wait_raised(cluster)
         for fault in get_args(LinkFault):
@@ -45,7 +44,6 @@ def test_clients_notice_neither_a_broken_link_nor_its_repair() -> None:
 
 def test_a_relayed_link_carries_everything_under_tls() -> None:
     needs_raft('gateways need Raft')
-    needs_one_program('older members do not relay', since=11)
     with ProxiedGatewayCluster(3, SETTINGS, tls=True) as cluster:
         wait_raised(cluster)
         certificate = tls_settings(cluster.base, ['application'])['application']

@@ -5,7 +5,7 @@ import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
 
-from harness import BINARY, SLOW, Node, expect_error, needs_one_program, needs_raft, released, wait_for
+from harness import BINARY, SLOW, Node, expect_error, needs_raft, released, wait_for
 from resp import Client, encode
 from support.blocking import info
 from support.gateways import GatewayCluster, behind_gateways
@@ -22,7 +22,6 @@ ATTEMPTS = 10
 @contextlib.contextmanager
 def tracked_cluster(sharded: bool = False) -> Iterator[tuple[Node, Node, Client]]:
     """Yields a member, its gateway and a client of the member."""
-    needs_one_program('its leaders keep no change log', since=11)
     with behind_gateways(members=1, sharded=sharded) as (cluster, gateway), cluster.all[0].client(timeout=PATIENCE_S) as writer:
         yield cluster.all[0], gateway, writer
 
@@ -155,7 +154,6 @@ def test_a_blocked_client_is_notified() -> None:
 
 
 def test_bcast_omits_the_keys_that_a_user_may_not_read() -> None:
-    needs_one_program('its leaders keep no change log', since=11)
     secret = {'GATEWAY_SECRET': 'the-secret-of-gateways'}
     with behind_gateways(0, members=1, env=secret) as (cluster,), cluster.all[0].client(timeout=PATIENCE_S) as writer:
         writer.cmd('ACL', 'SETUSER', 'app', 'on', '>password', '~k', '+@all')

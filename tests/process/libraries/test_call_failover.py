@@ -1,7 +1,7 @@
 """Python and Node.js call each other's handlers while their node, which leads the topics and the results, fails."""
 import contextlib
 
-from harness import needs_one_program, wait_for
+from harness import wait_for
 from libraries.scenarios.drivers import LONG, Driver
 from support.c_client import addresses, fault, faulty_cluster, leader_first
 from traits import traits
@@ -42,7 +42,6 @@ class Pair:
 
 
 def survive(kind: str) -> None:
-    needs_one_program('jobs need cluster version 11', since=11)
     with faulty_cluster() as cluster, contextlib.ExitStack() as stack:
         drivers = {api: stack.enter_context(Driver(api)) for api in dict(PAIRS)}
         cluster.settle_leaders()

@@ -13,7 +13,7 @@ import signal
 import tempfile
 import threading
 
-from harness import ROOT, Cluster, needs_one_program, wait_for, wait_raised
+from harness import ROOT, Cluster, wait_for, wait_raised
 from support import node_library
 from support.programs import Process, leader_of_database_0, python
 from support.python_client_help import LONG, PATIENCE, addresses, in_background, synaxis
@@ -44,7 +44,6 @@ def start_workers(stack, cluster, finish):
 
 
 def test_ten_deployments_and_five_leader_kills():
-    needs_one_program('the workers need cluster version 12', since=12)
     with contextlib.ExitStack() as stack:
         cluster, folder = stack.enter_context(Cluster(3)), stack.enter_context(tempfile.TemporaryDirectory())
         wait_raised(cluster)

@@ -1,5 +1,5 @@
 """The features that all four client APIs have. scenarios/__init__.py explains how a scenario reaches them."""
-from harness import expect_error, needs_one_program, wait_for
+from harness import expect_error, wait_for
 from libraries.scenarios.drivers import LONG
 from libraries.scenarios.stage import on_every_api, play, steady_node
 from support.c_client import addresses
@@ -72,8 +72,6 @@ def test_a_topic_is_created_and_its_messages_are_published_and_cancelled():
 
 
 def test_dead_letters_are_paged_and_discarded_by_id():
-    needs_one_program('discarding by ID needs cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         stage.create()

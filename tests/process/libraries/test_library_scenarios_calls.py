@@ -4,7 +4,7 @@ import re
 import shlex
 import subprocess
 
-from harness import BINARY, ROOT, needs_one_program, wait_for
+from harness import BINARY, ROOT, wait_for
 from libraries.scenarios.drivers import APIS, LONG, PATIENCE, Driver
 from libraries.scenarios.stage import GROUP, play, steady_node
 from support.c_client import addresses
@@ -18,7 +18,6 @@ INBOX, NUMBER = 'a' * 32, '0' * 16
 
 
 def on_every_caller(scenario):
-    needs_one_program('jobs need cluster version 11', since=11)
     with steady_node() as (node, _):
         play(scenario, node, apis=CALLERS)
 
@@ -140,8 +139,6 @@ def test_a_worker_writes_only_expiring_results_of_its_topic_and_group():
 
 
 def test_a_call_needs_the_rules_of_the_manual():
-    needs_one_program('jobs need cluster version 11', since=11)
-
     def scenario(stage):
         def log_in(driver, role, with_rules):
             driver.connect(f'redis://{role}-{with_rules}:secret@{addresses(stage.relay)}')

@@ -2,7 +2,7 @@
 import contextlib
 import time
 
-from harness import CALM, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
+from harness import CALM, Cluster, cluster_version, needs_raft, released, wait_for, wait_raised
 from libraries.scenarios.drivers import APIS, LONG
 from libraries.scenarios.stage import GROUP, SHORT, happens, on_every_api, play, steady_node
 from resp import RespError
@@ -29,8 +29,6 @@ def finish(stage, handler):
 
 
 def test_a_stop_returns_an_unstarted_message_beside_a_long_job():
-    needs_one_program('KEEP needs cluster version 12', since=12)
-
     @on_every_api
     def scenario(stage):
         worker, long = start_long_job(stage)
@@ -47,8 +45,6 @@ def test_a_stop_returns_an_unstarted_message_beside_a_long_job():
 
 
 def test_the_message_of_a_lost_reply_runs_beside_a_long_job():
-    needs_one_program('KEEP needs cluster version 12', since=12)
-
     @on_every_api
     def scenario(stage):
         worker, long = start_long_job(stage)
@@ -63,8 +59,6 @@ def test_the_message_of_a_lost_reply_runs_beside_a_long_job():
 
 
 def test_a_message_that_an_abandoned_request_takes_later_is_returned():
-    needs_one_program('KEEP needs cluster version 12', since=12)
-
     @on_every_api
     def scenario(stage):
         for duration in stage.attempts('the return of a message that was taken after its consumer had left'):
@@ -139,8 +133,6 @@ def fail_after_a_loss(stage, how, max_deliveries):
 
 
 def test_a_failure_after_a_loss_by_the_clock_counts_only_if_it_is_deliberate_or_the_only_delivery():
-    needs_one_program('SILENT needs cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         for how, counted in ('throw', 0), ('retry', 1):
@@ -151,8 +143,6 @@ def test_a_failure_after_a_loss_by_the_clock_counts_only_if_it_is_deliberate_or_
 
 
 def test_a_handler_that_returns_after_it_has_seen_the_loss_is_not_acknowledged():
-    needs_one_program('SILENT needs cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         number = fail_after_a_loss(stage, 'return', max_deliveries=5)
@@ -212,8 +202,6 @@ def test_extensions_get_more_time_on_a_slow_link():
 
 
 def test_a_worker_excuses_the_loss_of_a_message_only_once():
-    needs_one_program('SILENT needs cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         for visibility in stage.attempts('two losses while the server keeps the deliveries'):
@@ -266,8 +254,6 @@ def run_last_delivery(stage, alone, **options):
 
 
 def test_a_failure_at_another_worker_does_not_lead_to_a_run_alone():
-    needs_one_program('PREVIOUS needs cluster version 12', since=12)
-
     @on_every_api
     def scenario(stage):
         stage.create(max_deliveries=2)
@@ -358,8 +344,6 @@ def test_a_reason_includes_causes_and_inner_errors():
 
 
 def test_a_group_of_errors_counts_as_its_most_severe_member():
-    needs_one_program('postponing needs cluster version 11', since=11)
-
     def scenario(stage):
         stage.create('job')
         worker = stage.work()
@@ -407,7 +391,6 @@ def work_without_the_newest_options(stage):
 
 def work_at_version(version, program, upgraded):
     """Plays the scenario at a cluster that a release has begun. If it is `upgraded`, today's program has replaced that."""
-    needs_one_program('the test chooses the releases', since=12)
     with Cluster(1, {**CALM, 'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
         for node in cluster.all:
             node.start(program)

@@ -1,7 +1,7 @@
 """Every library shares loads, renews their leases, and never returns a load that was invalidated before the call."""
 import pathlib
 
-from harness import needs_one_program, wait_for
+from harness import wait_for
 from libraries.scenarios.stage import happens, on_every_api
 from support.c_client import addresses
 from traits import traits
@@ -87,8 +87,6 @@ def test_nobody_queues_behind_a_third_load():
 
 
 def test_a_slow_load_keeps_its_lease():
-    needs_one_program('it has no RENEW', since=11)
-
     @on_every_api
     def scenario(stage):
         for _ in stage.attempts('a renewed lease'):

@@ -1,7 +1,7 @@
 """Workers of all four client APIs wait while their database is full, and blame no job for it."""
 import contextlib
 
-from harness import needs_one_program, wait_for
+from harness import wait_for
 from libraries.scenarios.drivers import APIS
 from libraries.scenarios.stage import happens, on_every_api, play, steady_node
 from resp import RespError
@@ -19,7 +19,6 @@ class Quota:
     """Moves a stage to a database of its own, which a quota makes full."""
 
     def __init__(self, stage):
-        needs_one_program('quotas need cluster version 11', since=11)
         self._raw, self._database = stage.raw, APIS.index(stage.api) + 1
         stage.connect(f'redis://{addresses(stage.relay)}/{self._database}')
         stage.raw.cmd('SELECT', self._database)
@@ -150,8 +149,6 @@ def test_a_handler_that_fails_for_lack_of_room_uses_up_no_delivery():
 
 
 def test_a_job_that_finds_no_room_goes_behind_the_others():
-    needs_one_program('retries go behind the backlog from cluster version 12', since=12)
-
     def scenario(stage):
         quota = Quota(stage)
         job, _ = stage.create('job', 'other', max_deliveries=2)

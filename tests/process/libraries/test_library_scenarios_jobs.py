@@ -1,5 +1,5 @@
 """All four client APIs limit, alter and pause a topic, and look up, postpone and cancel its messages."""
-from harness import CALM, Cluster, needs_one_program, needs_raft, released, wait_for, wait_raised
+from harness import CALM, Cluster, needs_raft, released, wait_for, wait_raised
 from libraries.scenarios.drivers import LONG
 from libraries.scenarios.stage import GROUP, on_every_api, play, steady_node
 from queue_help import spread
@@ -22,8 +22,6 @@ def wait_for_state(stage, message, state):
 
 
 def test_limits_and_pauses_hold_messages_back():
-    needs_one_program('jobs need cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         stage.create('a', 'b', 'c', 'd', max_deliveries=1)
@@ -60,7 +58,6 @@ def test_limits_and_pauses_hold_messages_back():
 
 
 def test_a_topic_is_spread_or_colocated():
-    needs_one_program('SPREAD and COLOCATE need cluster version 12')
     needs_raft('there is only one group')
 
     def scenario(stage):
@@ -101,8 +98,6 @@ def test_a_deployment_changes_the_options_of_its_topic():
 
 
 def test_a_message_is_followed_through_its_states():
-    needs_one_program('jobs need cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         postponed, retried, dead, done = stage.create('postponed', 'retried', 'dead', 'done', max_deliveries=2)
@@ -125,8 +120,6 @@ def test_a_message_is_followed_through_its_states():
 
 
 def test_postponing_uses_up_no_delivery():
-    needs_one_program('jobs need cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         message, = stage.create('job', max_deliveries=1)
@@ -140,8 +133,6 @@ def test_postponing_uses_up_no_delivery():
 
 
 def test_a_pause_ends_by_itself():
-    needs_one_program('FOR needs cluster version 12', since=12)
-
     @on_every_api
     def scenario(stage):
         stage.create('job')
@@ -154,8 +145,6 @@ def test_a_pause_ends_by_itself():
 
 
 def test_a_failed_job_shows_its_error_and_is_promoted():
-    needs_one_program('QUEUE.PROMOTE needs cluster version 12', since=12)
-
     @on_every_api
     def scenario(stage):
         message, = stage.create('job', backoff=LONG)
@@ -169,8 +158,6 @@ def test_a_failed_job_shows_its_error_and_is_promoted():
 
 
 def test_nx_refuses_a_used_id_but_not_a_retry():
-    needs_one_program('NX needs cluster version 12', since=12)
-
     @on_every_api
     def scenario(stage):
         for command, function, payload in (('QUEUE.PUBLISH', 'publish', {'payload': 'a'}), ('QUEUE.PUBLISHBATCH', 'batch', {'payloads': ['a', 'b']})):
@@ -187,8 +174,6 @@ def test_nx_refuses_a_used_id_but_not_a_retry():
 
 
 def test_a_running_job_is_cancelled():
-    needs_one_program('jobs need cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         message, _ = stage.create('cancelled', 'next')
@@ -207,8 +192,6 @@ def test_a_running_job_is_cancelled():
 
 @traits(tier='full')
 def test_an_old_cluster_is_named_as_the_reason_for_a_refusal():
-    needs_one_program('jobs need cluster version 11', since=11)
-
     def scenario(stage):
         message, = stage.create('job')
         for function, options in ('limit', {'rate': 1, 'per': LONG}), ('state', {'id': message}), ('cancel', {'ids': [message], 'force': 1}):

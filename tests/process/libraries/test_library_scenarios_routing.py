@@ -3,7 +3,7 @@ import contextlib
 import itertools
 import threading
 
-from harness import CALM, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
+from harness import CALM, Cluster, cluster_version, needs_raft, released, wait_for, wait_raised
 from libraries.scenarios.drivers import APIS, LONG, PATIENCE, program
 from libraries.scenarios.relay import Relay
 from libraries.scenarios.stage import on_every_api, play, steady_node
@@ -17,7 +17,6 @@ USER = {'SYNAXIS_USER': 'app', 'SYNAXIS_PASSWORD': 'secret'}
 
 
 def needs_routes():
-    needs_one_program('older releases lack ROUTES', since=11)
     needs_raft('no node attracts clients')
 
 
@@ -191,8 +190,6 @@ def test_a_client_keeps_to_the_first_address_of_a_leader():
 
 
 def test_a_write_is_one_command():
-    needs_one_program('SINCE needs cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         for value in range(5):
@@ -210,8 +207,6 @@ def test_a_write_is_one_command():
 
 
 def test_a_write_that_never_arrived_is_resent():
-    needs_one_program('SINCE needs cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         request = stage.relay.hold_request('SET')
@@ -222,8 +217,6 @@ def test_a_write_that_never_arrived_is_resent():
 
 
 def test_a_rival_cannot_starve_a_write():
-    needs_one_program('SINCE needs cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         stage.relay.before_request = lambda name: name in ('SET', 'DELEX', 'DEL') and stage.raw.cmd('SET', stage.name, 'rival')
@@ -255,8 +248,6 @@ def test_writes_are_guarded_for_a_user_without_delex():
 
 
 def test_a_delete_is_not_repeated_when_its_resend_is_denied():
-    needs_one_program('SINCE needs cluster version 11', since=11)
-
     @on_every_api
     def scenario(stage):
         stage.raw.cmd('ACL', 'SETUSER', stage.api, 'on', '>secret', '~*', '+@all')

@@ -18,13 +18,8 @@ TRAITS = traits(tier='extended', pbft=True)
 TOMBSTONES = 32768  # A Raft group knows the version of this many deleted keys.
 
 
-def needs_numbered_writes() -> None:
-    needs_one_program('numbered writes need cluster version 12', since=12)
-
-
 def on_version_12(scenario: Callable[[Stage], None]) -> None:
     """A decorator that plays the scenario at once, on a new node."""
-    needs_numbered_writes()
     with steady_node() as (node, _):
         play(scenario, node)
 
@@ -58,7 +53,6 @@ def test_a_write_survives_lost_replies() -> None:
 
 
 def test_a_write_survives_lost_replies_of_a_gateway() -> None:
-    needs_numbered_writes()
     needs_raft('PBFT has no gateways')
     with behind_gateways() as (_, gateway):
         play(survives_lost_replies, gateway)
@@ -113,7 +107,6 @@ def test_a_write_is_not_repeated_after_its_value_has_gone() -> None:
 
 
 def test_a_write_is_not_repeated_after_its_writer_was_forgotten() -> None:
-    needs_numbered_writes()
     script = """local mark = redis.call('SET', KEYS[1], 1, 'SINCE', 0)[2]
         for i = 1, 100000 do mark = redis.call('SET', KEYS[1], 1, 'SINCE', mark .. '/1/' .. KEYS[1] .. i)[2] end"""
 
@@ -157,7 +150,6 @@ def test_concurrent_writes_of_one_client_do_not_hide_each_other() -> None:
 
 
 def test_deletions_of_other_keys_do_not_fail_a_write() -> None:
-    needs_numbered_writes()
     script = "for i = 0, ARGV[1] do redis.call('SET', 'other:' .. i, 1) redis.call('DEL', 'other:' .. i) end"
 
     def scenario(stage: Stage) -> None:

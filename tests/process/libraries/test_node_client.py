@@ -3,7 +3,7 @@ import contextlib
 import os
 import subprocess
 
-from harness import BINARY, CALM, ROOT, SLOW, Cluster, needs_one_program, wait_raised
+from harness import BINARY, CALM, ROOT, SLOW, Cluster, wait_raised
 from support import node_library
 from traits import traits
 
@@ -12,7 +12,6 @@ TRAITS = traits(tier='extended')
 
 @contextlib.contextmanager
 def one_node(env=None, **options):
-    needs_one_program('the library needs the newest cluster version')
     with Cluster(1, env=CALM | (env or {}), **options) as cluster:
         wait_raised(cluster)
         yield cluster.nodes[0]

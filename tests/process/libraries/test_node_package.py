@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import tempfile
 
-from harness import BINARY, ROOT, SLOW, needs_one_program
+from harness import BINARY, ROOT, SLOW
 from support import node_library
 from traits import traits
 
@@ -71,7 +71,6 @@ def as_git_url(checkout):
 
 def install_and_use(publish, readme):
     """publish(checkout) returns the arguments of `npm install`. `readme` is the path of the library's README in the package."""
-    needs_one_program('the library needs the newest cluster version')
     modules = pathlib.Path(node_library.build(), 'node_modules')
     with tempfile.TemporaryDirectory() as folder:
         base = pathlib.Path(folder)

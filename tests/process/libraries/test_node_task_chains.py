@@ -2,7 +2,7 @@
 import contextlib
 import json
 
-from harness import Cluster, needs_one_program, retry, wait_for, wait_raised
+from harness import Cluster, retry, wait_for, wait_raised
 from libraries.test_node_tasks import project, worker_command
 from resp import as_map, text
 from support.c_client import addresses, leader_first
@@ -39,7 +39,6 @@ def states(cluster, offsets):
 
 
 def test_10000_chains_survive_the_loss_of_workers_and_leaders():
-    needs_one_program('tasks need cluster version 12', since=12)
     with Cluster(3) as cluster, project({'chains.mjs': APPLICATION}) as folder, contextlib.ExitStack() as stack:
         wait_raised(cluster)
         ask(cluster, 'QUEUE.CREATE', 'tasks', 'PARTITIONS', 1, 'MAXDELIVER', 0, 'VISIBILITY', 3000, 'BACKOFF', 10, 'COLOCATE')

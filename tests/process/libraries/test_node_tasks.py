@@ -7,7 +7,7 @@ import signal
 import subprocess
 import tempfile
 
-from harness import ROOT, SLOW, needs_one_program
+from harness import ROOT, SLOW
 from libraries.test_node_client import one_node
 from support import node_library
 from support.manual_examples import PYTHON
@@ -130,7 +130,6 @@ def run(*command, env=None, cwd=None, status=0):
 
 
 def tasks_node():
-    needs_one_program('tasks need cluster version 12', since=12)
     return one_node()
 
 

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BINARY, SLOW, needs_one_program, wait_for
+from harness import BINARY, SLOW, wait_for
 from support import node_library
 from support.leftovers import processes_using
 from traits import traits
@@ -22,7 +22,6 @@ import { startServer } from 'synaxis/testing';
 @contextlib.contextmanager
 def program(code, **variables):
     """Yields a running program and its temporary directory, and then checks that it leaves nothing behind."""
-    needs_one_program('the library needs the newest cluster version')
     with tempfile.TemporaryDirectory() as project, tempfile.TemporaryDirectory() as folder:
         node_library.link(project)
         Path(project, 'program.mjs').write_text(IMPORTS + code)

@@ -10,7 +10,7 @@ from typing import Any
 
 from command_line.test_cli_work import Process, background
 from faults import Faults
-from harness import CALM, ROOT, SLOW, Cluster, Skip, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, ROOT, SLOW, Cluster, Skip, needs_raft, retry, wait_for, wait_raised
 from queues.test_schedules import HOUR, Script, schedules
 from support import node_library
 from support.python_client_help import addresses, synaxis
@@ -67,8 +67,6 @@ def consume(say: Callable[..., Any], topic: str, group: str = 'workers') -> Any:
 
 
 def test_an_occurrence_is_skipped_while_the_previous_message_is_unfinished() -> None:
-    needs_one_program('it needs QUEUE.STATE')
-
     def wait_for_skip(topic: str) -> None:
         seconds, microseconds = map(int, say('TIME'))
         wait_for('a skip', lambda: (schedules(cluster, topic)[0]['skipped_ms'] or 0) > seconds * 1000 + microseconds / 1000)
@@ -165,7 +163,6 @@ def released_clients(folder: str) -> str:
 
 @traits(tier='full')
 def test_old_and_new_libraries_share_a_schedule() -> None:
-    needs_one_program('it needs QUEUE.STATE')
     with Cluster(1, CALM) as cluster, contextlib.ExitStack() as stack:
         old, say = released_clients(cluster.base), prepare(cluster, 't')
         runners = [stack.enter_context(running(cluster, kind, 't', clients=old)) for kind in ('python', 'node')]

@@ -10,7 +10,7 @@ import os
 import re
 import select
 
-from harness import CALM, ROOT, SLOW, Cluster, free_port, needs_one_program, wait_for, wait_raised
+from harness import CALM, ROOT, SLOW, Cluster, free_port, wait_for, wait_raised
 from support import node_library
 from support.programs import Process, javascript, leader_of_database_0, python
 from support.python_client_help import LONG, PACKAGE, PATIENCE, addresses, ask, in_background, synaxis
@@ -76,7 +76,6 @@ def serve_through_a_kill(port, client, leader, follower):
 
 
 def check_application(command, port, tls=False):
-    needs_one_program('the libraries need the newest cluster version')
     with Cluster(3, env=CALM, tls=tls) as cluster:
         wait_raised(cluster)
         cluster.settle_leaders()

@@ -1,7 +1,7 @@
 """Idle lock waiters cause no traffic, and deadlocks across groups are found however many other clients wait."""
 import time
 
-from harness import SMALL_QUARANTINE, Cluster, acquire, needs_one_program, wait_for
+from harness import SMALL_QUARANTINE, Cluster, acquire, wait_for
 from resp import RespError, as_map, encode
 from traits import traits
 
@@ -36,7 +36,6 @@ def quiet(cluster):
 
 @traits(tier='extended')
 def test_idle_waiters_cause_no_traffic_and_block_no_other_lock():
-    needs_one_program('it looks for deadlocks along every path')
     with Cluster(3, env=SMALL_QUARANTINE) as cluster:
         nodes, client = cluster.nodes, cluster.nodes[0].client()
         memory = [node.memory_kib() for node in nodes]
@@ -58,7 +57,6 @@ def test_idle_waiters_cause_no_traffic_and_block_no_other_lock():
 
 
 def test_a_cycle_over_groups_is_found_while_others_wait():
-    needs_one_program('it does not say who waits in the groups that it leads')
     with Cluster(3, sharded=True) as cluster:
         nodes, client = cluster.nodes, cluster.nodes[0].client()
         crowd, ring = [], ['{one}r', '{two}r', '{three}r', '{four}r', '{five}r']

@@ -5,7 +5,7 @@ import json
 import signal
 import subprocess
 
-from harness import BINARY, CALM, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import BINARY, CALM, SLOW, Cluster, acquire, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.gateways import behind_gateways
 from support.locks import no_majority
@@ -19,7 +19,6 @@ MOVED = ['lock', 'r', 'moved', 0, '']
 
 @contextlib.contextmanager
 def started(count, **env):
-    needs_one_program('it needs cluster version 10', since=10)
     with Cluster(count, {**CALM, 'REQUEST_TIMEOUT': '30s', **env}) as cluster:
         wait_raised(cluster)
         yield cluster
@@ -105,7 +104,6 @@ def test_semaphores_and_elections():
 
 
 def test_semaphores_and_elections_through_a_gateway():
-    needs_one_program('it has no gateway', since=10)
     needs_raft('gateways need Raft')
     with behind_gateways(members=1) as (cluster, gateway):
         check_semaphore(gateway)

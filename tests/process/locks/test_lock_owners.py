@@ -2,7 +2,7 @@
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import BINARY, SLOW, Cluster, acquire, expect_error, needs_one_program, wait_for
+from harness import BINARY, SLOW, Cluster, acquire, expect_error, wait_for
 from resp import as_map, encode
 from support.locks import hang_up, no_majority
 from traits import traits
@@ -11,7 +11,6 @@ TRAITS = traits(pbft=True, tls=True)
 
 
 def test_once_refuses_an_owner_that_has_the_lock():
-    needs_one_program('it does not know ONCE')
     with Cluster(3) as cluster:
         one, two = cluster.nodes[0].client(), cluster.nodes[1].client()
         held = acquire(one, 'job', 'OWNER', 'worker', 'ONCE', 'TTL', 60000)
@@ -31,7 +30,6 @@ def test_once_refuses_an_owner_that_has_the_lock():
 
 
 def test_a_lock_with_a_key_is_its_holders_alone():
-    needs_one_program('it does not know KEY')
     with Cluster(3) as cluster:
         one, two = cluster.nodes[0].client(), cluster.nodes[1].client()
         key = ('KEY', 'open sesame, please')
@@ -122,7 +120,6 @@ def test_a_connection_that_was_cut_off_learns_that_its_locks_are_gone():
 
 
 def test_connections_of_one_owner_exclude_each_other_and_their_deadlock_is_refused():
-    needs_one_program('it lets any connection re-enter', since=11)
     with Cluster(3, sharded=True) as cluster:
         ring, options = ['{one}r', '{two}r', '{three}r', '{four}r', '{five}r'], ('OWNER', 'host', 'CONNECTION')
         clients = [cluster.nodes[i % 3].client() for i in range(len(ring))]

@@ -1,5 +1,5 @@
 """CACHE.RESETFENCE and QUEUE.RESETFENCE recover from a write that used a huge, invented fencing token."""
-from harness import CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, acquire, expect_error, retry, wait_for, wait_raised
 from traits import traits
 
 TRAITS = traits(pbft=True, pbft_in_ci=True)
@@ -41,7 +41,6 @@ def publish(token, spread):
 
 @traits(tier='extended')
 def test_an_operator_lowers_the_token_of_a_key_and_a_topic():
-    needs_one_program('the commands need cluster version 7')
     with Cluster(3, env=CALM, sharded=True) as cluster:
         wait_raised(cluster)
         for database in (0, 3):
@@ -65,7 +64,6 @@ def test_an_operator_lowers_the_token_of_a_key_and_a_topic():
 
 
 def test_a_reset_reaches_a_key_that_another_node_owns():
-    needs_one_program('the command needs cluster version 7')
     with Cluster(3, env={**CALM, 'CACHE_WRITE_POLICY': 'back'}) as cluster:
         wait_raised(cluster)
         lock_out_and_recover(cluster, 0, 'key', set_key, 'CACHE.RESETFENCE')

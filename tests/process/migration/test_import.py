@@ -3,7 +3,7 @@ import os
 import re
 import subprocess
 
-from harness import MEMORY_SLACK, SLOW, Cluster, Skip, free_port, needs_one_program, read_terminal, tls_settings, wait_for, wait_raised
+from harness import MEMORY_SLACK, SLOW, Cluster, Skip, free_port, read_terminal, tls_settings, wait_for, wait_raised
 from resp import Client
 from streams_compare import Redis
 from support.import_support import Tap, assert_same, command_line, contents, import_json, pipeline, run_import
@@ -33,7 +33,6 @@ def test_a_redis_is_copied_into_a_sharded_cluster():
 
 @traits(tier='full')
 def test_a_synaxis_is_copied_with_the_ttls_of_hash_fields():
-    needs_one_program('an import needs cluster version 8')
     with Cluster(1) as source, Cluster(1) as target, source.nodes[0].client() as old, target.nodes[0].client() as new:
         wait_raised(source)
         add_everything(old)

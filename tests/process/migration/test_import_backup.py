@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from backups.test_replay import iso
-from harness import ROOT, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import ROOT, Cluster, needs_raft, wait_for, wait_raised
 from resp import Client, encode
 from support.archiver import Archiver
 from support.backups import back_up
@@ -31,7 +31,6 @@ SECRET = {'GATEWAY_SECRET': 'the-secret-of-gateways'}
 @contextlib.contextmanager
 def live(nodes: int = 1, **options: Any) -> Iterator[tuple[Cluster, Client, str]]:
     """Yields a cluster, a client, and a path for a backup."""
-    needs_one_program('the import needs the commands of cluster version 10', since=10)
     with Cluster(nodes, **options) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -165,7 +164,6 @@ def test_an_archive_that_ends_after_a_flush_needs_a_time() -> None:
 
 def test_an_element_on_its_way_to_a_blocked_client_comes_back() -> None:
     needs_raft('only Raft has gateways')
-    needs_one_program('the pops of a gateway outlast its timeout from cluster version 11 on', since=11)
     with behind_gateways(members=1) as (cluster, gateway), cluster.nodes[0].client() as client, gateway.client() as worker:
         path = f'{cluster.base}/backup'
         worker.send(encode('BRPOP', 'jobs', 0))
@@ -179,7 +177,6 @@ def test_an_element_on_its_way_to_a_blocked_client_comes_back() -> None:
 
 def test_an_archive_undoes_a_flush_through_a_gateway() -> None:
     needs_raft('PBFT has no archive')
-    needs_one_program('an archive needs cluster version 10', since=10)
     with (behind_gateways(0, members=1, env=SECRET, sharded=True) as (cluster,),
           Archiver(cluster) as archive, cluster.nodes[0].client() as client):
         gateway = cluster.gateway(**SECRET)
@@ -228,7 +225,6 @@ def test_released_backups_are_imported_unless_they_are_damaged_or_too_old() -> N
 @traits(tier='full')
 def test_streams_apart_from_keys_come_back_through_a_rolling_restart() -> None:
     needs_raft('every PBFT node has all services')
-    needs_one_program('the import needs the commands of cluster version 10', since=10)
     with started(env={'REQUEST_TIMEOUT': '60000'}) as (cluster, client):
         path = f'{cluster.base}/backup'
         add_one_key_for_each_write_path(client)

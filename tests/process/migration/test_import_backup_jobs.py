@@ -3,7 +3,7 @@ import contextlib
 import json
 from collections.abc import Iterator
 
-from harness import needs_one_program, needs_raft, wait_for
+from harness import needs_raft, wait_for
 from support.archiver import Archiver
 from support.backups import tool
 from support.gateways import behind_gateways
@@ -31,7 +31,6 @@ def run(command: list[str], env: dict[str, str]) -> set[int]:
 def undone_flush(prepare: list[str], produce: list[str], work: list[str]) -> Iterator[str]:
     """Yields the address of a gateway whose database 9 has the old jobs. Then checks that all newer ones have run."""
     needs_raft('PBFT has no archive')
-    needs_one_program('the recipes describe this release', since=11)
     with behind_gateways(members=1) as (cluster, gateway), Archiver(cluster) as archive, gateway.client() as client:
         address = f'127.0.0.1:{gateway.resp}'
         env = {'REDIS_URL': f'redis://{address}/2'}

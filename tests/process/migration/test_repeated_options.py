@@ -2,7 +2,7 @@
 import json
 import pathlib
 
-from harness import Cluster, expect_error, needs_one_program, wait_raised
+from harness import Cluster, expect_error, wait_raised
 from migration.test_import_follow import AT_ONCE, Follower, wait_applied
 from support.import_support import run_import
 from support.imports import run_lines, servers
@@ -20,7 +20,6 @@ def output(cluster: Cluster, *words: object) -> str:
 
 
 def test_rules_accumulate_in_order() -> None:
-    needs_one_program('it has no db= rule', since=10)
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         secret = pathlib.Path(cluster.base, 'shop.secret')
@@ -33,7 +32,6 @@ def test_rules_accumulate_in_order() -> None:
 
 
 def test_listings_and_files_use_every_pattern() -> None:
-    needs_one_program('it has no export', since=10)
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for name in *SELECTED, 'c':

@@ -1,7 +1,7 @@
 """The console in a real browser: Debian's Chromium on a live cluster, driven by the scripts of tests/console."""
 import contextlib
 
-from harness import CALM, Cluster, needs_one_program, released, wait_raised
+from harness import CALM, Cluster, released, wait_raised
 from proxy import ProxiedCluster
 from support.console import browse
 from support.gateway_links import ProxiedGatewayCluster
@@ -120,7 +120,6 @@ def test_a_topic_at_version_11():
 
 @traits(tier='browser')
 def test_the_use_of_databases():
-    needs_one_program('it does not measure databases', since=11)
     browse('database_usage.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
 
 

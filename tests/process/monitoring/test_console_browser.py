@@ -6,7 +6,7 @@ import signal
 import socket
 import struct
 
-from harness import HEAVY, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import HEAVY, Cluster, needs_raft, wait_for, wait_raised
 from openapi import Checked
 from support.console import browse
 from traits import traits
@@ -35,7 +35,6 @@ def test_a_million_keys_and_elements():
 
 @contextlib.contextmanager
 def one_node():
-    needs_one_program('it lacks these routes')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         yield Checked(cluster.nodes[0]), client
@@ -75,7 +74,6 @@ def test_key_patterns_apply_to_each_command():
 
 
 def test_topic_counts_are_confined_and_bounded():
-    needs_one_program('it lacks this route', since=11)
     with one_node() as (door, client):
         client.cmd('EVAL', "for i = 1, 1000 do redis.call('XADD', KEYS[1] .. i, '*', 'a', 1) end", 1, '{s}' + 'x' * 1000)
         client.cmd('QUEUE.CREATE', '{db#3}own')
@@ -103,7 +101,6 @@ def test_connections_beyond_the_limit_are_counted():
 
 
 def test_clients_may_leave_while_their_reads_wait():
-    needs_one_program('it lacks these routes')
     commands = [['DBSIZE'], ['SCAN', 0], *([name, f'k{number}'] for number in range(40) for name in ('TYPE', 'LLEN'))]
     body = json.dumps({'commands': commands})
     request = f'POST /read HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}'.encode()

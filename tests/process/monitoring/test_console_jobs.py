@@ -4,7 +4,7 @@ import contextlib
 import json
 import re
 
-from harness import HEAVY, RETRY_WORDS, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import HEAVY, RETRY_WORDS, Cluster, needs_raft, retry, wait_for, wait_raised
 from resp import encode
 from support.events import Events
 from support.programs import Process, celery_worker, javascript, leader_of_database_0, python, sidekiq_commands
@@ -17,7 +17,6 @@ COUNTS = ('waiting', 'active', 'delayed', 'retrying', 'failed', 'paused')
 
 @contextlib.contextmanager
 def started(count=3, **options):
-    needs_one_program('it has no view of jobs')
     with Cluster(count, **options) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         yield cluster, client

@@ -2,7 +2,7 @@
 import http.client
 import re
 
-from harness import SLOW, Cluster, acquire, needs_one_program, needs_raft, wait_for
+from harness import SLOW, Cluster, acquire, needs_raft, wait_for
 from proxy import ProxiedCluster
 from support.events import Events
 from traits import traits
@@ -27,7 +27,6 @@ def exchange(node, method, path, headers, body=None):
 
 
 def test_only_pages_of_members_get_cors():
-    needs_one_program('it has no CORS')
     with Cluster(3, env={'REQUIREPASS': 'secret'}) as cluster:
         node, other = cluster.nodes[:2]
         member = {'Origin': f'{"https" if node.tls() else "http"}://127.0.0.1:{other.http}', 'Sec-Fetch-Site': 'same-site'}
@@ -49,7 +48,6 @@ def test_only_pages_of_members_get_cors():
 
 
 def test_a_node_with_tls_refuses_a_plain_page_of_a_member():
-    needs_one_program('it has no CORS')
     with Cluster(3, tls=True) as cluster:
         node, other = cluster.nodes[:2]
         wait_for('a preflight', lambda: exchange(node, 'OPTIONS', '/publish', {'Origin': f'https://127.0.0.1:{other.http}'})[0] == 204)
@@ -59,7 +57,6 @@ def test_a_node_with_tls_refuses_a_plain_page_of_a_member():
 
 
 def test_a_link_between_two_other_nodes_is_not_ok():
-    needs_one_program('it has no view of the nodes')
     needs_raft('the proxy is made for three nodes')
     with ProxiedCluster(3) as cluster, Events(cluster.nodes[0], 'cluster,nodes,metrics') as seen:
         seen.view('cluster', lambda view: view['ok'] and view['quorum'])
@@ -73,7 +70,6 @@ def test_a_link_between_two_other_nodes_is_not_ok():
 
 
 def test_reports_that_omit_topics_say_so():
-    needs_one_program('it does not count reports')
     needs_raft('a node reports its own replica alone')
     with Cluster(3, sharded=True) as cluster, Events(cluster.nodes[0], 'queues') as seen, cluster.nodes[0].client() as client:
         client.cmd('QUEUE.PUBLISH', 'mail', 'letter')
@@ -84,7 +80,6 @@ def test_reports_that_omit_topics_say_so():
 
 
 def test_a_pbft_replica_without_a_quorum_reports_no_state():
-    needs_one_program('it has no view of the nodes')
     with Cluster(4, pbft=True) as cluster, Events(cluster.all[0], 'cluster,locks,nodes') as seen:
         with cluster.all[0].client() as client:
             acquire(client, 'report', 'OWNER', 'alice', 'TTL', '600000')

@@ -3,7 +3,7 @@ import base64
 import socket
 import time
 
-from harness import MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, acquire, needs_one_program, needs_raft, released, wait_for, wait_raised
+from harness import MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, acquire, needs_raft, released, wait_for, wait_raised
 from openapi import Checked
 from queue_help import spread
 from resp import as_map, encode
@@ -17,7 +17,6 @@ ODD = '<script>alert(1)</script>\n"quoted" \\ é 🔒'
 
 
 def test_views_show_what_other_nodes_did():
-    needs_one_program('it has no events')
     with Cluster(3) as cluster:
         first, second, third = cluster.nodes
         with Events(first) as seen, second.client() as two, third.client() as three, third.client() as waits:
@@ -49,7 +48,6 @@ def test_views_show_what_other_nodes_did():
 
 
 def test_binary_names_are_base64_encoded():
-    needs_one_program('it has no events')
     with Cluster(1) as cluster, Events(cluster.nodes[0], 'locks,protocol') as seen, cluster.nodes[0].client() as client:
         name = b'a\x00b\xff'
         client.cmd('LOCK.ACQUIRE', name, 'EXCLUSIVE', 'OWNER', 'x')
@@ -60,7 +58,6 @@ def test_binary_names_are_base64_encoded():
 
 
 def test_what_locks_do():
-    needs_one_program('it has no events')
     with Cluster(3) as cluster:
         seen_by, second, third = cluster.nodes
         with Events(seen_by, 'protocol') as seen, second.client() as ann, third.client() as bob, third.client() as admin:
@@ -88,7 +85,6 @@ def test_what_locks_do():
 
 
 def test_what_queues_do():
-    needs_one_program('it has no events')
     with Cluster(3) as cluster:
         seen_by, second, third = cluster.nodes
         with Events(seen_by, 'protocol') as seen, second.client() as producer, third.client() as consumer:
@@ -115,7 +111,6 @@ def steps(seen, node, key):
 
 def lines(policy, wanted, noloop=False):
     """Two nodes read and write one key. `wanted` lists the expected MESI transitions of each node's cache line."""
-    needs_one_program('it has no events')
     needs_raft('there are no lines')
     with Cluster(3, env={'CACHE_WRITE_POLICY': policy, 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '60000'}) as cluster:
         cluster.settle_leaders()
@@ -140,7 +135,6 @@ def test_cache_line_events_with_write_back():
 
 
 def test_a_line_that_is_flushed_and_written_again():
-    needs_one_program('it has no events')
     needs_raft('there are no lines')
     with Cluster(3, env={'CACHE_WRITE_POLICY': 'back', 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '300ms'}) as cluster:
         cluster.settle_leaders()
@@ -166,7 +160,6 @@ def test_a_tracking_client_writes_without_its_line():
 
 
 def test_an_election():
-    needs_one_program('it has no events')
     with Cluster(3) as cluster:
         leader = cluster.leader()
         other = next(node for node in cluster.nodes if node is not leader)
@@ -193,7 +186,6 @@ def raw(node, request):
 @traits(tier='extended')
 def test_a_reader_that_stops_reading():
     """Clients that stop reading the stream use bounded memory, and do not hold up other readers."""
-    needs_one_program('it has no events')
     with Cluster(1, env=SMALL_QUARANTINE) as cluster:
         node = cluster.nodes[0]
         stuck = [raw(node, b'GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n') for _ in range(10)]
@@ -216,7 +208,6 @@ def test_a_reader_that_stops_reading():
 
 
 def test_what_the_route_refuses():
-    needs_one_program('it has no events')
     with Cluster(1, env={'REQUIREPASS': 'secret'}) as cluster:
         node = cluster.nodes[0]
         right = {'Authorization': f"Basic {base64.b64encode(b'default:' + node.env.pop('REQUIREPASS').encode()).decode()}"}
@@ -236,7 +227,6 @@ def test_what_the_route_refuses():
 
 def test_the_stream_on_the_wire():
     """Checks the raw stream with HEAD, after a pipelined request, with HTTP/1.0, and when the node shuts down."""
-    needs_one_program('it has no events')
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
 

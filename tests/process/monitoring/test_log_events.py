@@ -3,7 +3,7 @@ import json
 import os
 import re
 
-from harness import ROOT, Cluster, needs_one_program, wait_for
+from harness import ROOT, Cluster, wait_for
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -14,7 +14,6 @@ def lines(node):
 
 
 def test_each_line_names_its_event():
-    needs_one_program('it names none')
     with open(os.path.join(ROOT, 'docs', 'log.md'), encoding='utf-8') as page:
         listed = set(re.findall(r'^\| `(\w+)` \|', page.read(), re.MULTILINE))
     with Cluster(3, env={'LOG_FORMAT': 'json'}) as cluster:

@@ -16,7 +16,7 @@ import sys
 import threading
 import time
 
-from harness import ROOT, Cluster, Skip, acquire, expect_error, needs_one_program, retry, wait_for
+from harness import ROOT, Cluster, Skip, acquire, expect_error, retry, wait_for
 from queue_help import ack, consume, publish, spread
 from resp import RespError, as_map, encode
 from support.gateways import GatewayCluster
@@ -170,7 +170,6 @@ def change_view(cluster):
 
 @traits(tier='full')
 def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
-    needs_one_program('it has fewer metrics')
     tool('prometheus')
     env = {'CACHE_SIZE': '50', 'CACHE_LEASE': '1000'}
     with GatewayCluster(3, env=env) as raft, Cluster(4, pbft=True) as pbft, \
@@ -282,8 +281,6 @@ def test_dashboards_have_grafanas_types():
 @traits(tier='extended')
 def test_sums_over_all_nodes_have_each_thing_once():
     """Cluster-wide sums count each event once, while leaders change under load and after a node restarts."""
-    needs_one_program('it counts what its replicas have')
-
     def total(name):
         return sum(node.metric(name) for node in cluster.nodes)
     with Cluster(3, sharded=True) as cluster:
@@ -327,8 +324,6 @@ def test_sums_over_all_nodes_have_each_thing_once():
 
 @traits(tier='extended')
 def test_only_the_hundred_largest_topics_get_a_label():
-    needs_one_program('it names none')
-
     def sizes():
         """Returns each topic's size, summed over all nodes. The key '' is the total of topics that have no label."""
         found = {}

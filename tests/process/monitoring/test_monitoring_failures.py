@@ -16,7 +16,7 @@ import tempfile
 import threading
 import time
 
-from harness import ROOT, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for
+from harness import ROOT, Cluster, expect_error, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
 from queue_help import publish, spread
 from resp import encode
@@ -287,7 +287,6 @@ def check_full_database(cluster, monitor):
 
 
 def check_all_states(count, **options):
-    needs_one_program('it has fewer metrics')
     tool('prometheus')
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(ProxiedCluster(count, **options))
@@ -308,7 +307,6 @@ def test_alerts_and_tiles_in_every_state_of_a_pbft_cluster():
 
 
 def check_lag(**options):
-    needs_one_program('it exports no lag')
     with Cluster(3, env={'GROUPS': '1'}, **options) as cluster:
         leader = cluster.leader()
         behind = cluster.followers()[0]
@@ -339,7 +337,6 @@ def test_a_pbft_primary_exports_the_lag_in_entries():
 
 
 def test_a_pbft_replica_counts_the_repair_of_its_state():
-    needs_one_program('it counts no repairs')
     with Cluster(4, env=SETTINGS, pbft=True) as cluster:
         damaged = cluster.followers()[-1]
         diverge(cluster, damaged)

@@ -1,7 +1,7 @@
 """Tests SLOWLOG and LATENCY."""
 import contextlib
 
-from harness import Cluster, acquire, expect_error, needs_one_program, wait_for, wait_raised
+from harness import Cluster, acquire, expect_error, wait_for, wait_raised
 from resp import encode
 from traits import traits
 
@@ -10,7 +10,6 @@ TRAITS = traits(pbft=True)
 
 @contextlib.contextmanager
 def logging_node(threshold_us):
-    needs_one_program('it records nothing')
     with Cluster(1) as cluster, cluster.nodes[0].client(3, timeout=60) as client:
         wait_raised(cluster)
         client.cmd('CONFIG', 'SET', 'slowlog-log-slower-than', threshold_us)

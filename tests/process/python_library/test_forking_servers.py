@@ -2,7 +2,7 @@
 import os
 import signal
 
-from harness import CALM, Cluster, needs_one_program, wait_for, wait_raised
+from harness import CALM, Cluster, wait_for, wait_raised
 from support.programs import Process, celery_worker, python
 from support.python_client_help import PATIENCE, addresses, ask, in_background, one_node, synaxis, working
 from support.site import environment, gunicorn, prepare_visits, uwsgi
@@ -47,7 +47,6 @@ def test_gunicorn_with_preload():
 
 
 def test_uwsgi_over_tls_with_a_reload():
-    needs_one_program('the library needs the newest cluster version')
     with Cluster(1, env=CALM, tls=True) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]

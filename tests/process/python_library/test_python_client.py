@@ -10,7 +10,7 @@ from pathlib import Path
 from queue import SimpleQueue
 from unittest import mock
 
-from harness import Cluster, blocked, cluster_version, free_port, needs_one_program, wait_for, wait_raised
+from harness import Cluster, blocked, cluster_version, free_port, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import encode
 from support.pki import Pki
@@ -274,7 +274,6 @@ def test_tls():
 
 def check_failover(fault):
     """The client's node fails while a lock is held, another request waits for it without limit, and a worker is idle."""
-    needs_one_program('the library needs the newest cluster version')
     with ProxiedCluster(3) as cluster:
         wait_raised(cluster)
         victim, *others = cluster.all

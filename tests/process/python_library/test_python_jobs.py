@@ -5,7 +5,7 @@ import pickle
 import queue
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Cluster, needs_one_program, released, wait_for, wait_raised
+from harness import Cluster, released, wait_for, wait_raised
 from support.gateways import behind_gateways
 from support.python_client_help import LONG, PATIENCE, addresses, in_background, one_node, raises, synaxis, working
 from traits import traits
@@ -18,8 +18,6 @@ def echo(message):
 
 
 def test_new_topics_are_limited_and_called_through_a_gateway():
-    needs_one_program('jobs need cluster version 11', since=11)
-
     async def use(url):
         async with synaxis.asyncio.connect(url) as client:
             mail = client.queue('mail')
@@ -35,7 +33,6 @@ def test_new_topics_are_limited_and_called_through_a_gateway():
 
 
 def test_over_a_thousand_calls_wait_on_one_connection():
-    needs_one_program('jobs need cluster version 11', since=11)
     count = 1100
 
     async def double(message):
@@ -64,7 +61,6 @@ def test_over_a_thousand_calls_wait_on_one_connection():
 
 
 def test_threads_and_a_forked_child_call_and_leave_no_results():
-    needs_one_program('jobs need cluster version 11', since=11)
     with one_node() as (_, client), working(jobs := client.queue('jobs'), echo, concurrency=4), ThreadPoolExecutor(8) as pool:
         assert list(pool.map(lambda number: jobs.call(json=number, timeout=PATIENCE), range(100))) == list(range(100))
         key, = client.command('KEYS', '*')
@@ -82,7 +78,6 @@ def test_threads_and_a_forked_child_call_and_leave_no_results():
 
 
 def test_a_failure_names_its_frames_and_its_process():
-    needs_one_program('jobs need cluster version 11', since=11)
     seen = queue.SimpleQueue()
 
     def find_town():
@@ -109,7 +104,6 @@ def test_a_failure_names_its_frames_and_its_process():
 
 
 def test_the_rules_for_limiting_and_cancelling_suffice():
-    needs_one_program('jobs need cluster version 11', since=11)
     with one_node() as (node, admin):
         admin.command('ACL', 'SETUSER', 'shop', 'on', 'nopass', '+@connection', '+info', '(+queue.limit ~render)', '(+queue.cancel ~render)')
         with synaxis.connect(f'redis://shop:any@{addresses(node)}') as client:
@@ -119,7 +113,6 @@ def test_the_rules_for_limiting_and_cancelling_suffice():
 
 @traits(tier='full')
 def test_a_cluster_of_version_10_refuses_only_what_it_lacks():
-    needs_one_program('jobs need cluster version 11', since=11)
     with Cluster(1, start=False) as cluster:
         cluster.nodes[0].start(released('0f1b047'))
         cluster.wait_ready()

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
 from unittest import mock
 
-from harness import CALM, Cluster, blocked, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import CALM, Cluster, blocked, needs_raft, wait_for, wait_raised
 from libraries.scenarios.relay import Relay as PipeliningRelay
 from support.c_client import fault, faulty_cluster, leader_first
 from support.python_client_help import LONG, PATIENCE, Relay, addresses, ask, in_background, one_node, synaxis, working
@@ -73,7 +73,6 @@ def test_threads_open_few_connections_at_once_and_take_freed_ones():
 @traits(tier='extended')
 def test_an_unavailable_raft_group_costs_only_its_own_locks():
     needs_raft('each Raft group has one replica')
-    needs_one_program('the test asks for the routes')
     settings = {**CALM, 'REPLICATION_FACTOR': '1', 'GROUPS': '3', 'REQUEST_TIMEOUT': '60s'}
     with Cluster(3, env=settings, sharded=True) as cluster, manual_clock() as clock:
         wait_raised(cluster)

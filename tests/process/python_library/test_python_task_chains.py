@@ -7,7 +7,7 @@ import random
 import signal
 import sys
 
-from harness import Cluster, needs_one_program, wait_for, wait_raised
+from harness import Cluster, wait_for, wait_raised
 from support.python_client_help import PATIENCE, addresses, ask, synaxis
 from support.task_workers import Project
 from traits import traits
@@ -41,7 +41,6 @@ def leader_of_keys(cluster):
 
 
 def check_chains(count, rounds):
-    needs_one_program('tasks need cluster version 12', since=12)
     with Cluster(3) as cluster, contextlib.closing(synaxis.Tasks(addresses(*cluster.nodes))) as app, contextlib.ExitStack() as stack:
         wait_raised(cluster)
         project, client = Project(cluster.nodes, sys.executable, {'chains.py': CHAINS}), app.client

@@ -10,7 +10,7 @@ import threading
 import unittest
 from datetime import datetime, timedelta, timezone
 
-from harness import CALM, Cluster, needs_one_program, released, wait_for, wait_raised
+from harness import CALM, Cluster, released, wait_for, wait_raised
 from support.python_client_help import LONG, PATIENCE, addresses, in_background, one_node, raises, synaxis
 from traits import traits
 
@@ -19,7 +19,6 @@ logging.getLogger('synaxis.tasks').addHandler(logging.NullHandler())
 
 @contextlib.contextmanager
 def application(env=None, **options):
-    needs_one_program('tasks need cluster version 12', since=12)
     with one_node(**env or {}) as (node, client), contextlib.closing(synaxis.Tasks(addresses(node), backoff=0, **options)) as app:
         app.node = node
         yield app, client
@@ -304,7 +303,6 @@ def test_the_manuals_access_rules_suffice_and_missing_ones_stop_the_worker():
 
 @traits(tier='extended')
 def test_a_tagged_queue_works_at_cluster_version_11():
-    needs_one_program('it runs a release')
     with Cluster(1, env=CALM, start=False) as cluster:
         cluster.nodes[0].start(released('5c298e9'))
         cluster.wait_ready()

@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 from unittest import mock
 
-from harness import BINARY, Skip, needs_one_program, wait_for
+from harness import BINARY, Skip, wait_for
 from support.leftovers import processes_using
 from support.python_client_help import PACKAGE, raises, synaxis
 from traits import traits
@@ -41,7 +41,6 @@ sys.stdin.read()
 
 
 def test_servers_are_separate_and_leave_nothing_behind():
-    needs_one_program('the library needs the newest cluster version')
     with tempfile.TemporaryDirectory() as folder, mock.patch('tempfile.tempdir', folder), mock.patch.dict(os.environ, RESP_PORT='1', SYNAXIS_USER='ann'):
         with synaxis.testing.Server(BINARY) as first, synaxis.testing.Server(BINARY, requirepass='a password that is long') as second:
             first.connect().cache.set('key', 'value')
@@ -72,13 +71,11 @@ def check_killed_program(kill):
 
 
 def test_a_killed_program_leaves_nothing_behind():
-    needs_one_program('the library needs the newest cluster version')
     check_killed_program(os.kill)
     check_killed_program(os.killpg)
 
 
 def test_the_installed_package_gives_pytest_its_fixtures():
-    needs_one_program('the library needs the newest cluster version')
     if subprocess.run([PYTHON, '-c', 'import setuptools, wheel, pip, pytest'], capture_output=True, check=False).returncode:
         raise Skip('pip or pytest is not installed: run tools/setup.sh wheel frameworks')
     with tempfile.TemporaryDirectory() as folder:

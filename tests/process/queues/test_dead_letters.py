@@ -2,7 +2,7 @@
 import contextlib
 import time
 
-from harness import ANY_RELEASE, BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from queue_help import ack, consume, lag, message, position_of, publish, spread
 from resp import encode
 from support.gateways import behind_gateways
@@ -15,7 +15,6 @@ ENV = {**CALM, 'REQUEST_TIMEOUT': '30000'}
 
 @contextlib.contextmanager
 def started(nodes=1, **options):
-    needs_one_program('the order of death needs cluster version 11', since=11)
     with Cluster(nodes, ENV, **options) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -88,7 +87,6 @@ def check_discard_by_id(client, letters):
 
 def test_one_order_through_a_gateway_and_in_another_database():
     needs_raft('a gateway needs Raft')
-    needs_one_program('discarding by ID needs cluster version 11', since=11)
     with behind_gateways(env=CALM) as (_, gateway), gateway.client(timeout=60) as client:
         client.cmd('SELECT', 3)
         check_discard_by_id(client, check_one_order(client))
@@ -102,7 +100,7 @@ def test_one_order_under_pbft():
 
 @traits(tier='full')
 def test_one_order_at_version_10_and_after_the_upgrade():
-    needs_one_program('the test chooses its own releases', ANY_RELEASE)
+    needs_one_program('the test chooses its own releases')
     needs_raft('the cluster version rises by itself')
     with Cluster(3, ENV, start=False) as cluster:
         for node, program in zip(cluster.nodes, (BINARY, released('0f1b047'), released('0f1b047')), strict=True):
@@ -193,7 +191,6 @@ def test_a_redriven_message_goes_before_later_ones_of_its_key():
 
 
 def test_a_message_that_dies_in_a_waiting_claim_sorts_after_the_listed_ones():
-    needs_one_program('the order of death needs cluster version 11', since=11)
     # With one Raft group, QUEUE.ALTER reaches the partition before the later commands.
     with Cluster(1, {**ENV, 'GROUPS': '1'}) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[0].client() as waiter:
         wait_raised(cluster)

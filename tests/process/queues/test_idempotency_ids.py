@@ -2,7 +2,7 @@
 import base64
 import uuid
 
-from harness import BINARY, CALM, Cluster, acquire, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, acquire, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, as_map
 from traits import traits
 
@@ -41,7 +41,6 @@ def queue_length(client, resource):
 
 
 def test_idem_ids_belong_to_a_user_and_a_request():
-    needs_one_program('ids are scoped from cluster version 7 on')
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)
         add_users(cluster)
@@ -77,7 +76,6 @@ def test_idem_ids_belong_to_a_user_and_a_request():
 
 
 def test_a_repeat_confirms_no_lost_lock_or_session():
-    needs_one_program('repeats are checked from cluster version 9 on')
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)
         add_users(cluster)
@@ -108,7 +106,6 @@ def test_a_repeat_confirms_no_lost_lock_or_session():
 
 @traits(tier='default')
 def test_message_ids_belong_to_a_user():
-    needs_one_program('ids are scoped from cluster version 7 on')
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)
         add_users(cluster)

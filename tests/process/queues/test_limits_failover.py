@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
-from harness import Cluster, needs_one_program, wait_for, wait_raised
+from harness import Cluster, wait_for, wait_raised
 from queue_help import AGAIN
 from resp import Client, RespError, as_map
 from traits import traits
@@ -107,7 +107,6 @@ class Workers:
 
 @contextlib.contextmanager
 def limited_workers(*limits: object) -> Iterator[Workers]:
-    needs_one_program('QUEUE.LIMIT needs cluster version 11', since=11)
     with Cluster(3, {'GROUPS': '1'}) as cluster, ThreadPoolExecutor(WORKERS) as pool:
         wait_raised(cluster)
         with contextlib.closing(Connection(cluster, 0)) as connection:

@@ -9,7 +9,6 @@ from traits import traits
 TRAITS = traits(tier='extended', pbft=True)
 
 KEYS = [f'key{number}' for number in range(8)]
-OLD_FAULT = 'it resends a message to the partition that it had in the deleted topic'
 
 
 def replace(producer, admin, topic, before, after):
@@ -51,7 +50,6 @@ def check_pipelines(producer, admin):
 
 
 def test_pipelines_and_http_batches_follow_a_recreated_topic():
-    needs_one_program(OLD_FAULT, since=11)
     with Cluster(3, env={'REQUEST_TIMEOUT': '60s'}) as cluster:
         producer, admin = (cluster.nodes[i].client(timeout=60 * SLOW) for i in (0, 1))
         check_pipelines(producer, admin)
@@ -63,7 +61,6 @@ def test_pipelines_and_http_batches_follow_a_recreated_topic():
 
 
 def test_pipelines_through_a_gateway_follow_a_recreated_topic():
-    needs_one_program(OLD_FAULT, since=11)
     needs_raft('there are no gateways')
     with behind_gateways() as (cluster, gateway):
         check_pipelines(gateway.client(timeout=60 * SLOW), cluster.nodes[0].client(timeout=60 * SLOW))
@@ -85,7 +82,6 @@ def test_every_publish_of_a_pipeline_to_a_recreated_topic_is_answered():
 
 @traits(tier='default')
 def test_receipts_follow_a_change_in_the_number_of_partitions():
-    needs_one_program('it compares a receipt with the partitions of the cached topic', since=11)
     with Cluster(3, env={'REQUEST_TIMEOUT': '60s'}) as cluster:
         wait_raised(cluster)
         worker, admin = (cluster.nodes[i].client(timeout=60 * SLOW) for i in (0, 1))

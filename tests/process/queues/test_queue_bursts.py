@@ -1,7 +1,7 @@
 """Messages arrive in all Raft groups at once, while a consumer with assigned partitions is blocked."""
 import time
 
-from harness import HEAVY, SLOW, Cluster, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import HEAVY, SLOW, Cluster, blocked, expect_error, retry, wait_for, wait_raised
 from queue_help import ack, consume, lag, message, publish, spread, take
 from resp import encode
 
@@ -73,7 +73,6 @@ def test_what_a_seek_has_passed_is_not_delivered_any_more():
 
 
 def test_nothing_is_delivered_after_a_pause():
-    needs_one_program('it cannot pause')
     with Cluster(3) as cluster:
         publisher, consumer = begin(cluster)
         for _ in range(3):
@@ -86,7 +85,6 @@ def test_nothing_is_delivered_after_a_pause():
 
 
 def test_last_redeliveries_of_several_groups_are_not_combined():
-    needs_one_program('it delivers them together')
     with Cluster(3) as cluster:
         publisher, consumer = begin(cluster)
         retry(publisher.cmd, 'QUEUE.ALTER', 't', 'MAXDELIVER', 2)

@@ -4,8 +4,7 @@ import json
 import re
 import subprocess
 
-from harness import (ANY_RELEASE, BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
-                     wait_for, wait_raised)
+from harness import BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked
 from queue_help import ack, consume, dead, lag, message, publish, spread
 from resp import encode
@@ -20,7 +19,6 @@ COMMANDS = (('QUEUE.CANCEL', 'jobs', 'jobs:0:0'), ('QUEUE.REDRIVE', *GROUP, 'ID'
 
 @contextlib.contextmanager
 def started(nodes=1, **options):
-    needs_one_program('these commands need cluster version 10')
     with Cluster(nodes, {**CALM, 'REQUEST_TIMEOUT': '30000'}, **options) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -83,7 +81,6 @@ def check_control(client):
 
 def test_control_through_a_gateway_and_in_another_database():
     needs_raft('a gateway needs Raft')
-    needs_one_program('it has no gateway')
     with behind_gateways(env=CALM) as (_, gateway), gateway.client(timeout=60) as client:
         check_control(client)
         client.cmd('SELECT', 3)
@@ -186,7 +183,6 @@ def test_a_node_notices_that_a_topic_has_replaced_a_stream():
 
 @traits(tier='extended')
 def test_a_node_notices_that_a_recreated_topic_has_more_partitions():
-    needs_one_program('earlier releases refuse the new partitions', since=11)
     with started(3) as (cluster, client), cluster.nodes[1].client(timeout=60) as other:
         for last, command in enumerate((('QUEUE.LAG', *GROUP), ('QUEUE.PEEK', 'jobs', 1, 0), ('QUEUE.SEEK', *GROUP, 'END', 'PARTITION', 2),
                                         ('QUEUE.DISCARD', *GROUP, 'ID', 'jobs:3:0'))):
@@ -196,7 +192,6 @@ def test_a_node_notices_that_a_recreated_topic_has_more_partitions():
 
 
 def test_over_http_and_on_the_command_line():
-    needs_one_program('discarding by ID needs cluster version 11', since=11)
     with started() as (cluster, client):
         node, group = cluster.nodes[0], {'topic': 'jobs', 'consumer_group': 'g'}
         http = Checked(node)
@@ -234,7 +229,7 @@ def test_over_http_and_on_the_command_line():
 
 @traits(tier='full')
 def test_mixed_releases_give_the_older_replies():
-    needs_one_program('the test chooses its own releases', ANY_RELEASE)
+    needs_one_program('the test chooses its own releases')
     needs_raft('the cluster version rises by itself')
     with Cluster(3, start=False) as cluster:
         for node, program in zip(cluster.nodes, (BINARY, released('f38ca02'), released('f38ca02')), strict=True):

@@ -5,7 +5,7 @@ import uuid
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from harness import Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import Cluster, needs_raft, retry, wait_for, wait_raised
 from queue_help import AGAIN, consume, publish, take
 from resp import Client, RespError, encode, text
 from support.gateways import behind_gateways
@@ -19,7 +19,6 @@ SUFFIX = '(database 1, queues)'
 
 @contextlib.contextmanager
 def database_1() -> Iterator[tuple[Cluster, Client]]:
-    needs_one_program('budgets by database need cluster version 11')
     with Cluster(1, {'QUEUE_MEMORY': str(LIMIT)}) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -119,7 +118,6 @@ def test_a_full_database_drains_and_leaves_room_for_others() -> None:
 
 
 def test_a_gateway_names_the_largest_topic() -> None:
-    needs_one_program('budgets by database need cluster version 11')
     needs_raft('it has no gateways')
     with behind_gateways() as (cluster, gateway), cluster.nodes[0].client() as admin, gateway.client(timeout=60) as client:
         client.cmd('SELECT', 1)

@@ -3,8 +3,7 @@ import contextlib
 from collections.abc import Iterator
 from typing import Any
 
-from harness import (ANY_RELEASE, BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
-                     wait_for, wait_raised)
+from harness import BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked
 from queue_help import ack, dead, message, publish, spread
 from resp import Client, as_map
@@ -21,7 +20,6 @@ def create(client: Client, *options: object) -> None:
 
 @contextlib.contextmanager
 def topic(*options: object) -> Iterator[tuple[Cluster, Client]]:
-    needs_one_program('these options need cluster version 12', since=12)
     with Cluster(1, {**CALM, 'REQUEST_TIMEOUT': '30000'}) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -87,7 +85,7 @@ def test_a_refused_leave_returns_nothing() -> None:
 
 @traits(tier='extended')
 def test_version_11_behaves_as_its_release_until_the_upgrade() -> None:
-    needs_one_program('the test chooses its own releases', ANY_RELEASE)
+    needs_one_program('the test chooses its own releases')
     needs_raft('the cluster version rises by itself')
     with Cluster(1, CALM, start=False) as cluster:
         node, replies = cluster.nodes[0], []

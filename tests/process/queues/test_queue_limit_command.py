@@ -2,7 +2,7 @@
 import contextlib
 import subprocess
 
-from harness import BINARY, CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from openapi import Checked
 from queue_help import ack, consume, lag, publish, spread
 from resp import as_map
@@ -19,7 +19,6 @@ SETTINGS = {**CALM, 'REQUEST_TIMEOUT': '30000', 'ACK_TIMEOUT': '600000'}
 
 @contextlib.contextmanager
 def started(nodes=1):
-    needs_one_program('limits need cluster version 11', since=11)
     with Cluster(nodes, SETTINGS) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -62,7 +61,6 @@ def test_limits_in_two_databases():
 @traits(tier='extended')
 def test_limits_through_a_gateway():
     needs_raft('a gateway needs Raft')
-    needs_one_program('limits need cluster version 11', since=11)
     with behind_gateways(env=SETTINGS) as (_, gateway), gateway.client(timeout=60) as client:
         check_limits(client)
 

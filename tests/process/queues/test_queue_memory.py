@@ -1,6 +1,6 @@
 """Tests QUEUE_MEMORY, and that ORDERED keys with the same hash are told apart."""
 
-from harness import Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import Cluster, expect_error, retry, wait_for, wait_raised
 from queue_help import publish, take
 from resp import RespError
 
@@ -18,7 +18,6 @@ def refuses(client, *command):
 
 
 def test_full_memory_refuses_publishes_and_lets_consumers_drain():
-    needs_one_program('QUEUE_MEMORY needs cluster version 10')
     with Cluster(1, {'QUEUE_MEMORY': '2mb'}) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -41,7 +40,6 @@ def test_full_memory_refuses_publishes_and_lets_consumers_drain():
 
 
 def test_a_delay_holds_up_no_other_key_with_the_same_hash():
-    needs_one_program('digests of keys need cluster version 10')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:

@@ -10,7 +10,7 @@ import sys
 import tempfile
 import time
 
-from harness import CALM, ROOT, Cluster, needs_one_program, wait_for, wait_raised
+from harness import CALM, ROOT, Cluster, wait_for, wait_raised
 from queue_help import lag, message, position_of, spread
 from resp import as_map
 from support import node_library
@@ -158,7 +158,6 @@ def operate(operator, count, keeps_finished):
 
 def account_for(count):
     """Sends half of the messages through an ordinary topic, and half through an ORDERED one that keeps them for replay."""
-    needs_one_program('replays keep unfinished messages from cluster version 11 on', since=11)
     node_library.build()
     with Cluster(3, {**CALM, 'REQUEST_TIMEOUT': '30000'}) as cluster:
         wait_raised(cluster)

@@ -3,7 +3,7 @@ import re
 import subprocess
 import time
 
-from harness import ANY_RELEASE, BINARY, CALM, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_raised
+from harness import BINARY, CALM, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_raised
 from openapi import Checked, load
 from queue_help import consume, lag, message, publish
 from queues.test_queue_control import DAY_MS, GROUP, create, fail_new, started
@@ -12,10 +12,6 @@ from support.gateways import behind_gateways
 from traits import traits
 
 TRAITS = traits(tier='extended')
-
-
-def needs_version_12():
-    needs_one_program('these options need cluster version 12', since=12)
 
 
 def queue_cli(node, *arguments, code=0):
@@ -62,7 +58,6 @@ def check_nx(client):
 
 
 def test_a_timed_pause_and_nx():
-    needs_version_12()
     with started() as (_, client):
         check_timed_pause(client)
         check_nx(client)
@@ -74,21 +69,18 @@ def test_a_timed_pause_and_nx():
 
 def test_through_a_gateway():
     needs_raft('a gateway needs Raft')
-    needs_version_12()
     with behind_gateways(env=CALM) as (_, gateway), gateway.client(timeout=60) as client:
         check_timed_pause(client)
         check_nx(client)
 
 
 def test_under_pbft():
-    needs_version_12()
     with started(4, pbft=True) as (_, client):
         check_timed_pause(client)
         check_nx(client)
 
 
 def test_nx_in_batches_transactions_and_scripts_and_under_access_rules():
-    needs_version_12()
     with started() as (_, client):
         retry(client.cmd, 'QUEUE.CREATE', '{t}', 'PARTITIONS', 1)
         client.cmd('QUEUE.PUBLISHBATCH', '{t}', 1, 'a', 'ID', 'batch')
@@ -113,7 +105,6 @@ def test_nx_in_batches_transactions_and_scripts_and_under_access_rules():
 
 
 def test_over_http_and_on_the_command_line():
-    needs_version_12()
     with started() as (cluster, client):
         node = cluster.nodes[0]
         http = Checked(node)
@@ -134,7 +125,6 @@ def test_over_http_and_on_the_command_line():
 
 
 def test_no_route_ignores_a_parameter_or_a_body():
-    needs_version_12()
     lenient = '/', '/docs', '/docs/{page}', '/console/{file}', '/livez', '/readyz', '/servez', '/health', '/metrics', '/openapi.json'
     document = load()
     with started() as (cluster, _):
@@ -153,7 +143,6 @@ def test_no_route_ignores_a_parameter_or_a_body():
 
 
 def test_a_seek_refuses_a_time_in_another_unit():
-    needs_version_12()
     with started() as (_, client):
         create(client)
         publish(client, 'jobs', 'job')
@@ -166,7 +155,6 @@ def test_a_seek_refuses_a_time_in_another_unit():
 
 
 def test_a_long_backoff_has_room_to_double():
-    needs_version_12()
     with started() as (_, client):
         for command, options, maximum in (('CREATE', ['BACKOFF', 120_000], 960_000), ('CREATE', ['BACKOFF', 120_000], 960_000),
                                           ('ALTER', ['BACKOFF', 100], 60_000), ('ALTER', ['BACKOFFMAX', 5000], 5000),
@@ -180,7 +168,6 @@ def test_a_long_backoff_has_room_to_double():
 
 
 def test_the_old_default_of_the_longest_backoff_can_still_be_named():
-    needs_version_12()
     with started() as (_, client):
         for options in [], ['BACKOFFMAX', 60_000]:
             retry(client.cmd, 'QUEUE.CREATE', 'slow', 'BACKOFF', 30_000, *options)
@@ -191,7 +178,7 @@ def test_the_old_default_of_the_longest_backoff_can_still_be_named():
 
 
 def test_an_older_cluster_version_refuses_the_options():
-    needs_one_program('the test chooses its own releases', ANY_RELEASE)
+    needs_one_program('the test chooses its own releases')
     needs_raft('the cluster version rises by itself')
     with Cluster(3, CALM, start=False) as cluster:
         for node, program in zip(cluster.nodes, (BINARY, released('5c298e9'), released('5c298e9')), strict=True):

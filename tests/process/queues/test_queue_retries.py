@@ -4,16 +4,12 @@ import itertools
 import json
 import subprocess
 
-from harness import CALM, expect_error, needs_one_program, needs_raft, retry, wait_for
+from harness import CALM, expect_error, needs_raft, retry, wait_for
 from openapi import Checked
 from queue_help import ack, consume, lag, publish
 from queues.test_queue_states import DAY_MS, GROUP, TRACE, command_line, create, reject, rows, started, states
 from support.disks import send_all
 from support.gateways import behind_gateways
-
-
-def needs_retries():
-    needs_one_program('retries queue up from cluster version 12 on', since=12)
 
 
 def drain(client, group='g'):
@@ -60,13 +56,11 @@ def check_order_and_promotion(client):
 
 
 def test_a_retry_goes_behind_the_ready_messages():
-    needs_retries()
     with started() as (_, client):
         check_order_and_promotion(client)
 
 
 def test_retries_through_a_gateway():
-    needs_retries()
     needs_raft('a gateway needs Raft')
     with behind_gateways(env=CALM) as (_, gateway), gateway.client(timeout=60) as client:
         client.cmd('SELECT', 3)
@@ -74,13 +68,11 @@ def test_retries_through_a_gateway():
 
 
 def test_retries_under_pbft():
-    needs_retries()
     with started(4, pbft=True) as (_, client):
         check_order_and_promotion(client)
 
 
 def test_priorities_and_ordered_keys_still_come_first():
-    needs_retries()
     with started() as (_, client):
         create(client, 'PARTITIONS', 1, 'ORDERED', 'key')
         for payload, key, priority in (('u1', 'u', 1), ('u2', 'v', 1), ('a1', 'a', 0), ('a2', 'a', 0), ('b1', 'b', 0)):
@@ -106,7 +98,6 @@ def publish_keys(client, keys):
 
 def test_retries_take_turns_with_the_backlog_of_an_ordered_topic():
     """The keys a and b always fail. They neither wait for the backlog nor starve it, even in claims of one message."""
-    needs_retries()
     with started() as (_, client):
         create(client, 'PARTITIONS', 1, 'ORDERED', 'key', 'MAXDELIVER', 0)
         publish_keys(client, 'abcd' * 10)
@@ -124,7 +115,6 @@ def test_retries_take_turns_with_the_backlog_of_an_ordered_topic():
 
 
 def test_a_retry_sets_aside_little_of_its_keys_backlog():
-    needs_retries()
     with started() as (_, client):
         create(client, 'PARTITIONS', 1, 'ORDERED', 'key')
         publish_keys(client, 'a' * 500)
@@ -134,7 +124,6 @@ def test_a_retry_sets_aside_little_of_its_keys_backlog():
 
 
 def test_equal_errors_are_kept_once_and_many_different_ones_are_shortened():
-    needs_retries()
     with started() as (_, client):
         create(client, 'PARTITIONS', 1)
 
@@ -155,7 +144,6 @@ def test_equal_errors_are_kept_once_and_many_different_ones_are_shortened():
 
 
 def test_promotion_over_http_on_the_command_line_and_under_access_rules():
-    needs_retries()
     with started() as (cluster, client):
         node = cluster.nodes[0]
         create(client, 'PARTITIONS', 4)
@@ -170,7 +158,6 @@ def test_promotion_over_http_on_the_command_line_and_under_access_rules():
 
 
 def test_a_repeated_id_with_another_key_names_the_first_message():
-    needs_retries()
     with started() as (_, client):
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 6, 'COLOCATE')
         first = publish(client, 'jobs', 'job', 'ID', 'once', 'KEY', 'a')

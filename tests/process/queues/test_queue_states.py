@@ -5,8 +5,7 @@ import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from harness import (ANY_RELEASE, BINARY, CALM, Cluster, Node, cluster_version, expect_error, needs_one_program, needs_raft, released,
-                     retry, wait_for, wait_raised)
+from harness import BINARY, CALM, Cluster, Node, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked
 from queue_help import ack, consume, dead, lag, message, position_of, publish, spread
 from resp import Client, RespError, as_map, encode
@@ -22,7 +21,6 @@ Row = dict[str, Any]
 
 @contextlib.contextmanager
 def started(nodes: int = 1, env: dict[str, str] | None = None, **options: Any) -> Iterator[tuple[Cluster, Client]]:
-    needs_one_program('these commands need cluster version 11', since=11)
     with Cluster(nodes, {**CALM, 'REQUEST_TIMEOUT': '30000', **(env or {})}, **options) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -116,7 +114,6 @@ def check_every_state(client: Client) -> None:
 @traits(tier='extended')
 def test_every_state_through_a_gateway_and_in_another_database() -> None:
     needs_raft('a gateway needs Raft')
-    needs_one_program('these commands need cluster version 11', since=11)
     with behind_gateways(env=CALM) as (_, gateway), gateway.client(timeout=60) as client:
         check_every_state(client)
         client.cmd('SELECT', 3)
@@ -267,7 +264,7 @@ def test_scans_of_100000_messages_and_of_long_reasons() -> None:
 
 @traits(tier='full')
 def test_version_10_refuses_the_commands_and_keeps_short_reasons() -> None:
-    needs_one_program('the test chooses its own releases', ANY_RELEASE)
+    needs_one_program('the test chooses its own releases')
     needs_raft('the cluster version rises by itself')
     with Cluster(3, CALM, start=False) as cluster:
         for node, program in zip(cluster.nodes, (BINARY, released('0f1b047'), released('0f1b047')), strict=True):

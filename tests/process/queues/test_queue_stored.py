@@ -1,7 +1,7 @@
 """Tests that replays, new consumer groups and stream commands see the messages that a consumer group has set aside."""
 import contextlib
 
-from harness import CALM, Cluster, expect_error, needs_one_program, retry, wait_raised
+from harness import CALM, Cluster, expect_error, retry, wait_raised
 from queue_help import ack, consume, lag, publish, take
 from resp import as_map
 
@@ -11,7 +11,6 @@ HOUR_MS = DAY_MS // 24
 
 @contextlib.contextmanager
 def started():
-    needs_one_program('these rules need cluster version 11', since=11)
     with Cluster(1, {**CALM, 'REQUEST_TIMEOUT': '30000'}) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -97,7 +96,6 @@ def test_a_receipt_is_stale_at_a_later_topic_or_stream_of_the_same_name():
 
 
 def test_a_consumer_without_partitions_joins_a_recreated_topic():
-    needs_one_program('older releases answer from the deleted topic', since=11)
     with Cluster(3, {**CALM, 'REQUEST_TIMEOUT': '30000'}) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as admin, cluster.nodes[1].client(timeout=60) as spare:

@@ -5,7 +5,7 @@ import os
 import signal
 from itertools import combinations
 
-from harness import RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import RETRY_WORDS, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import spread
 from resp import RespError, as_map
 from test_disk import small_tmpfs
@@ -36,7 +36,6 @@ def has_every_position(client, group):
 
 
 def assert_keeps_messages_after(command, has_backlog):
-    needs_one_program('subscriptions need cluster version 8')
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', PARTITIONS, *spread(client.cmd))
@@ -59,7 +58,6 @@ def test_after_a_join():
 @traits(tier='extended')
 def test_after_a_member_returns_to_a_forgotten_group():
     member = ('jobs', 'GROUP', 'slow', 'CONSUMER', 'a')
-    needs_one_program('subscriptions need cluster version 8')
     with Cluster(3) as cluster, cluster.nodes[0].client() as client, cluster.nodes[1].client() as other:
         wait_raised(cluster)
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', PARTITIONS, *spread(client.cmd))
@@ -81,7 +79,6 @@ def test_after_a_member_returns_to_a_forgotten_group():
 @contextlib.contextmanager
 def topic_with_an_unavailable_partition():
     """Yields a running node, and the two killed nodes without which some partition has no majority."""
-    needs_one_program('subscriptions need cluster version 8')
     needs_raft('five nodes do not survive two failures')
     with Cluster(5) as cluster:
         wait_raised(cluster)
@@ -128,7 +125,6 @@ def test_a_new_group_needs_every_partition_and_an_existing_one_does_not():
 
 def test_a_join_after_xgroup_destroy():
     member = ('jobs', 'GROUP', 'slow', 'CONSUMER', 'a')
-    needs_one_program('subscriptions need cluster version 8')
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
@@ -140,7 +136,6 @@ def test_a_join_after_xgroup_destroy():
 
 def test_a_node_that_missed_the_forget_starts_the_group_again():
     member = ('jobs', 'GROUP', 'slow', 'CONSUMER', 'a')
-    needs_one_program('shared consumer groups need cluster version 9')
     with Cluster(3) as cluster, cluster.nodes[0].client() as client, cluster.nodes[1].client() as other:
         wait_raised(cluster)
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', *spread(client.cmd))
@@ -155,7 +150,6 @@ def test_a_node_that_missed_the_forget_starts_the_group_again():
 
 @traits(tier='extended')
 def test_consumer_groups_can_join_seek_and_be_forgotten_on_a_full_disk():
-    needs_one_program('subscriptions need cluster version 8')
     needs_raft('the test has one node')
     with small_tmpfs('100m') as place, Cluster(1, start=False, env={'GROUPS': '2'}) as cluster:
         node = cluster.nodes[0]

@@ -5,7 +5,7 @@ A consumer learns where to claim from watches, which stay at the leaders between
 import re
 import signal
 
-from harness import Cluster, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import Cluster, blocked, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import ack, consume, lag, members, message, nothing, publish, spread
 from resp import as_map, encode
 from traits import traits
@@ -16,7 +16,6 @@ GROUPS = 12
 
 
 def five_nodes(**env):
-    needs_one_program('it waits in another way', since=11)
     return Cluster(5, env={'GROUPS': str(GROUPS), **env})
 
 
@@ -171,7 +170,6 @@ def test_watches_follow_the_assignment_and_end_with_the_topic():
 
 def test_a_claim_is_resent_when_a_follower_misses_a_whole_term():
     needs_raft('leaders are transferred')
-    needs_one_program('an older follower does not resend')
     with Cluster(3, env={'GROUPS': '1', 'ELECTION_TIMEOUT_MIN': '1000', 'ELECTION_TIMEOUT_MAX': '2000'}) as cluster:
         wait_raised(cluster)
         leader = cluster.leader()

@@ -1,6 +1,6 @@
 """Tests a claim that is answered without messages while a second copy of it is on its way to a new leader."""
 
-from harness import NO_ELECTIONS, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import NO_ELECTIONS, needs_raft, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import as_map, encode
 from traits import traits
@@ -11,7 +11,6 @@ CONSUME = ('QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'c')
 
 
 def check(payloads):
-    needs_one_program('it drops the messages of the second copy', since=10)
     needs_raft('claims are not forwarded')
     with ProxiedCluster(3, NO_ELECTIONS) as cluster:
         wait_raised(cluster)

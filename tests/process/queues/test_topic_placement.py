@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from backups.test_rescue import wait_caught_up
-from harness import Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from support.backups import back_up, rescue, restore, tool
 from support.compat_data import speaker
 from support.gateways import behind_gateways
@@ -17,7 +17,6 @@ Say = Callable[..., Any]
 GROUPS = 4
 SETTINGS = {'GROUPS': str(GROUPS), 'NUM_PARTITIONS': str(GROUPS)}
 EVERYWHERE = set(range(GROUPS))
-NEW_OPTIONS = 'SPREAD and COLOCATE need cluster version 12'
 
 
 def groups_of(say: Say, topic: str) -> set[int]:
@@ -57,7 +56,6 @@ def check_default_topic(say: Say) -> None:
 
 
 def test_a_default_topic_lives_with_its_database() -> None:
-    needs_one_program(NEW_OPTIONS)
     with Cluster(1, SETTINGS) as cluster:
         wait_raised(cluster)
         say = speaker(cluster.nodes[0])
@@ -68,7 +66,6 @@ def test_a_default_topic_lives_with_its_database() -> None:
 
 
 def test_a_default_topic_through_a_gateway() -> None:
-    needs_one_program(NEW_OPTIONS)
     needs_raft('there are no gateways')
     with behind_gateways(env=SETTINGS) as (_, gateway):
         say = speaker(gateway)
@@ -77,7 +74,6 @@ def test_a_default_topic_through_a_gateway() -> None:
 
 
 def test_a_topic_keeps_the_placement_that_it_asked_for() -> None:
-    needs_one_program(NEW_OPTIONS)
     needs_raft('there is one group')
     with Cluster(1, SETTINGS) as cluster:
         node = cluster.nodes[0]
@@ -94,7 +90,6 @@ def test_a_topic_keeps_the_placement_that_it_asked_for() -> None:
 
 
 def test_a_sharded_cluster_colocates_only_on_request() -> None:
-    needs_one_program(NEW_OPTIONS)
     needs_raft('there is one group')
     with Cluster(1, SETTINGS, sharded=True) as cluster:
         node = cluster.nodes[0]
@@ -112,7 +107,6 @@ def test_a_sharded_cluster_colocates_only_on_request() -> None:
 
 
 def test_a_cluster_of_queue_nodes_spreads_by_default() -> None:
-    needs_one_program(NEW_OPTIONS)
     needs_raft('there is one group')
     with Cluster(1, {**SETTINGS, 'NODE_TYPE': 'queue_node'}) as cluster:
         say = speaker(cluster.nodes[0])
@@ -147,7 +141,6 @@ def fill_narrow(say: Say) -> None:
 
 
 def test_copies_of_a_new_cluster_colocate() -> None:
-    needs_one_program(NEW_OPTIONS)
     needs_raft('there is one group')
     with Cluster(1, SETTINGS) as cluster:
         say = speaker(cluster.nodes[0])
@@ -158,7 +151,6 @@ def test_copies_of_a_new_cluster_colocate() -> None:
 
 @traits(tier='extended')
 def test_an_upgraded_cluster_and_its_copies_go_on_spreading() -> None:
-    needs_one_program(NEW_OPTIONS)
     needs_raft('there is one group')
     with Cluster(1, SETTINGS, start=False) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
@@ -185,7 +177,6 @@ def test_an_upgraded_cluster_and_its_copies_go_on_spreading() -> None:
 
 @traits(tier='extended')
 def test_a_rescue_without_the_directory_finds_colocated_topics() -> None:
-    needs_one_program(NEW_OPTIONS)
     needs_raft('one node alone proves nothing')
     with Cluster(5, sharded=True) as old, Cluster(1, start=False) as new:
         placed = old.wait_placed()

@@ -5,8 +5,7 @@ import resource
 import select
 import subprocess
 
-from harness import (ANY_RELEASE, BINARY, RETRY_WORDS, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
-                     wait_for, wait_raised)
+from harness import BINARY, RETRY_WORDS, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked, load
 from queue_help import spread
 from resp import as_map, encode
@@ -21,7 +20,6 @@ GROUP = ('jobs', 'GROUP', 'g')
 @contextlib.contextmanager
 def topic(*options, nodes=3):
     """Yields a cluster and a client. No delivery of the topic times out during a test."""
-    needs_one_program('work queues need cluster version 9')
     with Cluster(nodes) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
@@ -236,7 +234,7 @@ def test_wrong_priorities_and_delays_are_refused():
 
 @traits(tier='full')
 def test_a_group_of_an_earlier_release_continues_through_the_upgrade():
-    needs_one_program('the test chooses its own releases', ANY_RELEASE)
+    needs_one_program('the test chooses its own releases')
     needs_raft('the cluster version rises by itself')
     script = "return redis.call('QUEUE.PUBLISH', KEYS[1], 'urgent', ARGV[1], ARGV[2])"
     with Cluster(3, start=False) as cluster:

@@ -14,7 +14,6 @@ LASTING_RESTRAINTS = {'WORK_CEILING': '100000', 'SCRIPT_MEMORY': '16mb'}
 
 
 def cluster_with(count, **env):
-    needs_one_program('earlier releases have fixed limits')
     return Cluster(count, env={**CALM, **env})
 
 
@@ -103,7 +102,6 @@ def test_a_replay_stops_where_the_run_stopped():
 
 @traits(tier='full')
 def test_under_pbft_one_member_cannot_choose_the_ceiling():
-    needs_one_program('earlier releases have fixed limits')
     votes = {f'n{i + 1}': {'SCRIPT_MEMORY': size} for i, size in enumerate(('16mb', '64mb', '64mb', '3gb'))}
     with Cluster(4, env=CALM, per_node=votes, pbft=True) as cluster, connect(cluster) as client:
         assert outcome(client, 'EVAL', WRITE_THEN_GROW, 1, 'k', 23) == 1

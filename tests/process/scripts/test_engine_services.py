@@ -1,7 +1,7 @@
 """Locks, queues and whole-database commands in transactions and scripts, and reads of several keys at one moment."""
 import contextlib
 
-from harness import CALM, PBFT, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, PBFT, SLOW, Cluster, acquire, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import as_map, encode
 from support.transactions import together
 from traits import traits
@@ -13,7 +13,6 @@ LOCK_STATE = "redis.setresp(3) return redis.call('LOCK.INFO', KEYS[1]).map.state
 
 
 def new_cluster(count=1, **options):
-    needs_one_program('older releases do not have the command engine')
     return Cluster(count, **options)
 
 
@@ -159,7 +158,6 @@ def test_a_large_flush_ends_copies_streams_and_watches_but_keeps_guards():
 
 @traits(tier='extended')
 def test_a_database_too_large_for_one_entry_is_flushed_only_by_itself():
-    needs_one_program('older nodes have no WORK_CEILING')
     with Cluster(1, {**CALM, 'WORK_CEILING': '10ms'}) as cluster, connect(cluster) as client:
         # Only keys with a guard or a large value cost work.
         fill_database(client)

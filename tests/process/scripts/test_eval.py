@@ -2,7 +2,7 @@
 import hashlib
 import threading
 
-from harness import HEAVY, MEMORY_SLACK, PBFT, SLOW, Cluster, Skip, acquire, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import HEAVY, MEMORY_SLACK, PBFT, SLOW, Cluster, Skip, acquire, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
 from streams_compare import Redis
 from support.lock_scripts import if_owner
@@ -107,7 +107,6 @@ def eval_words(script, keys, args):
 
 
 def same_as_redis(proto):
-    needs_one_program('it does not name an unknown command')
     with Redis() as redis, Cluster(3) as cluster:
         wait_raised(cluster)
         theirs = Bytes(redis.port, proto=proto, timeout=20 * SLOW)
@@ -242,7 +241,6 @@ def test_users_have_no_more_rights_in_scripts():
 
 def test_each_selector_has_names_of_its_own_in_scripts():
     """A script cannot combine one ACL selector's keys with another selector's commands."""
-    needs_one_program('its errors have other texts')
     get, put = "return redis.call('GET', KEYS[1])", "return redis.call('SET', KEYS[1], 1)"
     with Cluster(1) as cluster, cluster.nodes[0].client() as admin, cluster.nodes[0].client() as user:
         wait_raised(cluster)
@@ -269,7 +267,6 @@ def test_a_node_without_a_cluster():
 
 
 def test_untagged_names_share_a_database():
-    needs_one_program('its errors have other texts')
     script = "redis.call('SET', KEYS[1], ARGV[1]) redis.call('INCR', KEYS[2]) return {KEYS[1], redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])}"
     with Cluster(3) as cluster, cluster.nodes[0].client() as client, cluster.nodes[1].client() as other:
         wait_raised(cluster)
@@ -383,7 +380,6 @@ return redis.call('LOCK.CONVERT', KEYS[1], took.map.lock_id, 'EXCLUSIVE')"""
 
 
 def test_forbidden_calls_in_a_script_get_specific_errors():
-    needs_one_program('it refuses undeclared keys')
     with Cluster(3, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         call = 'return redis.call(unpack(ARGV))'
@@ -430,7 +426,6 @@ def test_a_script_without_keys_goes_with_any_transaction():
 
 def test_a_script_without_keys_runs_where_locks_are():
     """With NODE_TYPE, a transaction may run in a group that does not serve the cache."""
-    needs_one_program('it does not divide groups among services')
     needs_raft('all nodes serve the same')
     types = {'n1': {'NODE_TYPE': 'lock_manager'}, 'n2': {'NODE_TYPE': 'cache_node'}, 'n3': {'NODE_TYPE': 'queue_node'}}
     with Cluster(3, per_node=types) as cluster, cluster.nodes[1].client() as client:
@@ -444,7 +439,6 @@ def test_a_script_without_keys_runs_where_locks_are():
 
 def test_the_scripts_of_a_transaction_share_one_work_limit():
     """A transaction's scripts share one work limit, or 10,000 endless ones would stall replicas for a day."""
-    needs_one_program('before cluster version 9, the transaction continues')
     with Cluster(1, env={'WORK_CEILING': '20ms'}) as cluster, cluster.nodes[0].client(timeout=30) as client:
         wait_raised(cluster)
         client.cmd('MULTI')

@@ -1,12 +1,11 @@
 """The parts of Redis 7.4's script API that Redis 7.0, the oracle of the other tests, lacks or answers differently."""
-from harness import Cluster, expect_error, needs_one_program, retry, wait_raised
+from harness import Cluster, expect_error, retry, wait_raised
 from traits import traits
 
 TRAITS = traits(pbft=True)
 
 
 def test_acl_check_cmd_follows_the_rules_of_the_caller():
-    needs_one_program('it has no redis.acl_check_cmd')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
 
@@ -24,7 +23,6 @@ def test_acl_check_cmd_follows_the_rules_of_the_caller():
 
 
 def test_version_clock_and_connection_commands():
-    needs_one_program('it has the API of Redis 7.0')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
 

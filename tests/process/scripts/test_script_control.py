@@ -2,7 +2,7 @@
 import hashlib
 import os
 
-from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
 from support.backups import back_up, restore
 from support.gateways import behind_gateways
@@ -56,7 +56,6 @@ def test_a_denied_script_runs_by_no_route():
 
 
 def test_only_administrators_change_the_rules_and_within_bounds():
-    needs_one_program('earlier releases deny no scripts')
     with Cluster(1, env={'REQUIREPASS': 'secret'}) as cluster, cluster.nodes[0].client() as admin:
         wait_raised(cluster)
         admin.cmd('AUTH', 'secret')
@@ -95,7 +94,6 @@ def test_the_log_names_the_sender_of_a_runaway_who_has_left():
 
 @traits(tier='full')
 def test_the_rules_survive_a_restart_and_a_restore():
-    needs_one_program('earlier releases deny no scripts')
     needs_raft('it restores one node only')
     with Cluster(3, env=CALM) as old, Cluster(1, start=False) as new:
         wait_raised(old)
@@ -118,7 +116,6 @@ def test_the_rules_survive_a_restart_and_a_restore():
 
 @traits(tier='full')
 def test_a_group_that_was_down_gets_the_rules_later():
-    needs_one_program('earlier releases deny no scripts')
     needs_raft('PBFT has one group')
     with Cluster(2, env={'REPLICATION_FACTOR': '1'}) as cluster:
         wait_raised(cluster)
@@ -144,7 +141,6 @@ def test_separate_queue_nodes_follow_the_rules():
 
 @traits(tier='full')
 def test_under_pbft_a_member_sets_only_its_own_vote():
-    needs_one_program('earlier releases deny no scripts')
     with Cluster(4, env=CALM, pbft=True) as cluster:
         wait_raised(cluster)
         for member, vote, chosen in ((0, 600000, 5000), (0, 10, 5000), (1, 10, 10)):

@@ -26,7 +26,6 @@ def under(limits):
     """A wrapper that starts a node with these arguments of ulimit."""
     if harness.MEMORY_SLACK > 1:
         raise Skip('a sanitizer reserves terabytes of address space')
-    harness.needs_one_program('released programs need 4 GB of address space')
     return ['sh', '-c', f'ulimit {limits} && exec "$@"', 'sh']
 
 

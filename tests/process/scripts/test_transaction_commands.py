@@ -1,5 +1,5 @@
 """Tests server and connection commands inside MULTI, and transactions on a full memory."""
-from harness import Cluster, expect_error, needs_one_program, wait_for, wait_raised
+from harness import Cluster, expect_error, wait_for, wait_raised
 from resp import RespError, as_map
 from support.transactions import together
 from traits import traits
@@ -8,7 +8,6 @@ TRAITS = traits(pbft=True)
 
 
 def test_server_commands_run_in_order_after_the_commit():
-    needs_one_program('it refuses them')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         for proto, database, policy in (2, 0, 'volatile-lru'), (3, 5, 'volatile-ttl'):
@@ -25,7 +24,6 @@ def test_server_commands_run_in_order_after_the_commit():
 
 
 def test_server_commands_of_an_aborted_transaction_have_no_effect():
-    needs_one_program('it refuses them')
     with Cluster(1) as cluster, cluster.nodes[0].client(3) as client:
         wait_raised(cluster)
         client.send(b'SUBSCRIBE c\r\n')
@@ -43,7 +41,6 @@ def test_server_commands_of_an_aborted_transaction_have_no_effect():
 
 
 def test_a_full_memory_aborts_a_transaction():
-    needs_one_program('it cannot set maxmemory')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         assert client.cmd('SET', 'k', 1) == 'OK'

@@ -95,7 +95,6 @@ def test_a_stream_deleted_by_another_client_is_recreated():
 
 
 def test_a_stream_that_was_only_waited_for_does_not_exist():
-    needs_one_program('its transactions do not see a stream that they create')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -130,7 +129,6 @@ def test_an_invalid_transaction_is_refused_and_changes_nothing():
 
 @traits(tier='extended')
 def test_replies_may_exceed_a_frame():
-    needs_one_program('test_released_limits.py checks its limits')
     with Cluster(3) as cluster:
         wait_raised(cluster)
         retry(cluster.nodes[0].client().cmd, 'SET', '{a}large', 'x' * 1000000)
@@ -214,7 +212,6 @@ def test_a_script_that_exhausts_the_memory_leaves_room_for_later_commands():
 
 
 def test_a_long_bitmap_needs_its_room_once():
-    needs_one_program('test_released_limits.py checks its limits')
     with Cluster(1, env={'GROUPS': '1', 'CACHE_MEMORY': '4mb'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for key in ('{a}new', '{a}new', '{a}other'):
@@ -290,7 +287,6 @@ def test_an_absent_key_is_watched_past_flushall():
 
 
 def test_what_a_connection_watches_is_bounded():
-    needs_one_program('test_released_limits.py checks its limits')
     with Cluster(1, env={'CLIENT_MEMORY': '8mb'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         many = ['{a}' + 'x' * 900] * 300
@@ -460,7 +456,6 @@ def test_a_topic_that_was_made_again_is_found():
 
 
 def test_a_transaction_waiting_for_a_topic_stores_its_arguments_once():
-    needs_one_program('it answers UNCERTAIN')
     with Cluster(3) as cluster:
         wait_raised(cluster)
         node = cluster.leader()

@@ -5,8 +5,7 @@ import shutil
 import signal
 import subprocess
 
-from harness import (BINARY, CALM, PBFT, RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, released,
-                     retry, wait_for, wait_raised)
+from harness import BINARY, CALM, PBFT, RETRY_WORDS, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import Client, RespError, text
 from support.gateways import GatewayCluster
@@ -53,7 +52,6 @@ def ask_wiped_node(cluster, pipelines):
 
 
 def test_a_wiped_node_runs_a_pipeline_in_the_database_that_it_selects():
-    needs_one_program('it refuses SELECT and goes on')
     needs_raft('a node that lost its disk needs more than a restart')
     with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)
@@ -65,7 +63,6 @@ def test_a_wiped_node_runs_a_pipeline_in_the_database_that_it_selects():
 
 
 def test_a_wiped_node_runs_nothing_before_it_knows_the_users():
-    needs_one_program('it takes no users for none')
     needs_raft('a node that lost its disk needs more than a restart')
     with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)
@@ -81,7 +78,6 @@ def test_a_wiped_node_runs_nothing_before_it_knows_the_users():
 
 
 def test_nothing_runs_after_a_handshake_that_was_refused():
-    needs_one_program('it goes on')
     with Cluster(3, env={'REQUEST_TIMEOUT': '300ms'}, start=False) as cluster:
         node = cluster.nodes[0].start()
         handshakes = (('SELECT', '1'), ('AUTH', 'alice', 'pw'), ('HELLO', '3', 'AUTH', 'alice', 'pw'))
@@ -110,7 +106,6 @@ def is_refused(node, user):
 @traits(tier='full')
 def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
     """Two of the five nodes have no replica of group 0. The test cuts off one node with a replica and one without."""
-    needs_one_program('it goes on by old rules')
     with ProxiedCluster(4 if PBFT else 5, {'REQUEST_TIMEOUT': '1000'}) as cluster:
         wait_raised(cluster)
         run(cluster.nodes[0], 'ACL', 'SETUSER', 'eve', *EVERYTHING)
@@ -143,7 +138,6 @@ def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
 
 
 def test_a_node_without_a_link_to_the_leader_learns_of_the_first_user():
-    needs_one_program('its peers do not tell it')
     needs_raft('a replica follows the others without its primary')
     with ProxiedCluster(3, {**CALM, 'REQUEST_TIMEOUT': '500ms'}) as cluster:
         wait_raised(cluster)
@@ -178,7 +172,6 @@ def test_rules_are_confirmed_beside_the_previous_release():
 
 
 def test_an_exposed_node_needs_a_file_that_closes_user_default():
-    needs_one_program('it takes any file')
     with Cluster(1, start=False) as cluster:
         path = os.path.join(cluster.base, 'users.acl')
         admin = 'user admin on >pw ~* &* +@all\n'
@@ -200,7 +193,6 @@ def test_an_exposed_node_needs_a_file_that_closes_user_default():
 
 
 def test_monitor_hides_the_key_of_a_lock():
-    needs_one_program('it shows the key')
     secret = 'a-secret-of-some-length'
     with Cluster(1, env=PATIENT) as cluster, cluster.nodes[0].client() as monitor, cluster.nodes[0].client() as client:
         wait_raised(cluster)
@@ -214,7 +206,6 @@ def test_monitor_hides_the_key_of_a_lock():
 
 
 def test_a_pattern_does_not_reach_other_databases_by_their_stored_names():
-    needs_one_program('it does')
     with Cluster(1, env=PATIENT) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -230,7 +221,6 @@ def test_a_pattern_does_not_reach_other_databases_by_their_stored_names():
 
 def test_a_connection_belongs_to_one_creation_of_its_user():
     """The gateway is stopped, so that it sees only the result of both changes."""
-    needs_one_program('it knows users only by name', since=12)
     needs_raft('there are no gateways')
     secret = {'GATEWAY_SECRET': 'the secret of the gateways'}
     with GatewayCluster(1, {**CALM, **PATIENT, **secret}) as cluster:

@@ -4,7 +4,7 @@ import os
 import re
 import subprocess
 
-from harness import BINARY, CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, PBFT, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked
 from resp import Client, RespError, as_map, text
 from support.api_stories import story
@@ -57,7 +57,6 @@ def may(client, *words):
 
 
 def test_rights_hold_over_keys_topics_and_locks_on_all_nodes():
-    needs_one_program('it does not know users')
     with Cluster(3) as cluster:
         wait_raised(cluster)
         set_user(cluster.nodes[0], 'alice', *RULES)
@@ -66,7 +65,6 @@ def test_rights_hold_over_keys_topics_and_locks_on_all_nodes():
 
 
 def test_a_wrong_password_lets_nobody_in():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -86,7 +84,6 @@ def test_a_wrong_password_lets_nobody_in():
 
 def test_commands_pipelined_after_auth_run_as_the_new_user():
     """Hashing the password is slow, so commands pipelined after AUTH must wait for it."""
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         set_user(cluster.nodes[0], 'alice', *RULES, '+client|list', '+acl|whoami')
@@ -98,7 +95,6 @@ def test_commands_pipelined_after_auth_run_as_the_new_user():
 
 
 def test_http_asks_for_the_same_rights():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -134,7 +130,6 @@ class Twice:
 
 def test_every_http_route_requires_a_permission():
     """Only the routes in OPEN are exempt. test_openapi.py checks that story() covers every route."""
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -147,7 +142,6 @@ def test_every_http_route_requires_a_permission():
 
 
 def test_watchers_see_what_they_may_read():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -176,7 +170,6 @@ def pushes_of(client):
 
 
 def test_pushes_leave_out_what_a_user_may_not_read():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -206,7 +199,6 @@ def test_pushes_leave_out_what_a_user_may_not_read():
 
 
 def test_a_permission_revoked_after_multi_fails_only_its_command():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -222,7 +214,6 @@ def test_a_permission_revoked_after_multi_fails_only_its_command():
 
 @traits(tier='full')
 def test_users_outlive_restarts_snapshots_and_leaders():
-    needs_one_program('it does not know users')
     with Cluster(3, env={**CALM, 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         set_user(cluster.nodes[0], 'alice', *RULES)
@@ -249,7 +240,6 @@ def test_users_outlive_restarts_snapshots_and_leaders():
 
 @traits(tier='full')
 def test_nodes_without_a_replica_of_the_users_know_them():
-    needs_one_program('it does not know users')
     with Cluster(5, env=CALM) as cluster:
         wait_raised(cluster)
         set_user(cluster.nodes[0], 'alice', *RULES, '+ping')
@@ -272,7 +262,6 @@ def test_nodes_without_a_replica_of_the_users_know_them():
 
 
 def test_a_change_holds_for_open_connections():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -287,7 +276,6 @@ def test_a_change_holds_for_open_connections():
 
 
 def test_a_transaction_uses_the_permissions_at_exec():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -307,7 +295,6 @@ def test_a_transaction_uses_the_permissions_at_exec():
 
 
 def test_requirepass_is_a_password_of_user_default():
-    needs_one_program('it does not know users')
     with Cluster(1, env={'REQUIREPASS': 'first'}) as cluster:
         node = cluster.nodes[0]
         wait_raised(cluster)
@@ -329,7 +316,6 @@ def test_requirepass_is_a_password_of_user_default():
 
 @traits(tier='full')
 def test_acl_file_is_loaded_automatically_only_into_a_new_cluster():
-    needs_one_program('it does not know users')
     with Cluster(3, start=False) as cluster:
         path = os.path.join(cluster.base, 'users.acl')
         with open(path, 'w', encoding='utf-8') as stream:
@@ -364,7 +350,6 @@ def test_acl_file_is_loaded_automatically_only_into_a_new_cluster():
 
 
 def test_a_new_node_does_not_begin_with_a_bad_file():
-    needs_one_program('it does not know users')
     with Cluster(1, start=False) as cluster:
         node = cluster.nodes[0]
         path = node.env['ACL_FILE'] = os.path.join(cluster.base, 'users.acl')
@@ -405,7 +390,6 @@ def test_users_wait_for_the_clusters_version():
 
 
 def test_refusals_and_acl_changes_are_logged():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -426,7 +410,6 @@ def test_refusals_and_acl_changes_are_logged():
 
 
 def test_the_command_line_logs_in_as_a_user():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -445,7 +428,6 @@ def test_the_command_line_logs_in_as_a_user():
 @traits(tier='full')
 def test_a_restored_cluster_has_the_users():
     needs_raft('there is no restore')
-    needs_one_program('it does not know users')
     with Cluster(1) as old, Cluster(3, start=False) as new:
         wait_raised(old)
         set_user(old.nodes[0], 'alice', *RULES)
@@ -462,7 +444,6 @@ def test_a_restored_cluster_has_the_users():
 
 
 def test_a_user_can_be_deleted_from_a_full_table():
-    needs_one_program('older cluster versions refuse the deletion')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         name, rule = 'n' * 100, '~' + 'k' * 60000

@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from harness import BINARY, PBFT, SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, PBFT, SLOW, Cluster, blocked, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from libraries.scenarios.stage import play
 from resp import as_map, encode
 from security.test_acl import basic
@@ -27,7 +27,6 @@ LOGIN = basic('app', 'pw')
 @contextlib.contextmanager
 def confined(rule='db=3', **env):
     """Yields a node, an administrator's connection to database 5, and a new connection of the confined user app."""
-    needs_one_program('the rule is new', since=10)
     with Cluster(1, env={**ENV, **env}) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -155,7 +154,6 @@ def test_a_deadlock_names_no_lock_of_another_database():
 
 def test_a_restored_user_stays_confined():
     needs_raft('test_backup_pbft covers PBFT')
-    needs_one_program('the rule is new', since=10)
     with Cluster(1, env=ENV) as old, Cluster(1, env=ENV, start=False) as new, old.nodes[0].client(timeout=60) as admin:
         wait_raised(old)
         admin.cmd('ACL', 'SETUSER', 'app', *RULES, 'db=3')
@@ -209,7 +207,6 @@ def test_the_console_searches_the_users_databases():
             wait_raised(cluster)
             yield cluster
 
-    needs_one_program('the rule is new', since=10)
     browse('confined.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
 
 
@@ -250,7 +247,6 @@ def test_the_command_line_works_with_a_url():
 
 def test_a_gateway_confines_a_user_from_the_acl_file():
     needs_raft('PBFT has no gateways')
-    needs_one_program('the rule is new', since=10)
     secret = {'GATEWAY_SECRET': 'the-secret-of-gateways'}
     with tempfile.TemporaryDirectory() as folder:
         path = pathlib.Path(folder, 'users.acl')

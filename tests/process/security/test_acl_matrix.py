@@ -8,7 +8,7 @@ import base64
 import hashlib
 import re
 
-from harness import CALM, Cluster, needs_one_program, wait_raised
+from harness import CALM, Cluster, wait_raised
 from resp import Client, RespError, as_map, encode
 from support.api_stories import story
 from support.command_table import all_calls
@@ -123,7 +123,6 @@ def categories_of(client):
 
 
 def test_administrative_commands_are_in_no_ordinary_category():
-    needs_one_program('it has other categories')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         categories, calls = categories_of(client), all_calls(client)
         flagged = {call.name for call in calls if 'admin' in call.flags and '|' not in call.name}
@@ -137,7 +136,6 @@ def test_administrative_commands_are_in_no_ordinary_category():
 
 @traits(tier='extended')
 def test_every_command_as_each_kind_of_user():
-    needs_one_program('it has other categories')
     with Cluster(1, env=ENV) as cluster:
         node = cluster.nodes[0]
         with node.client() as client:
@@ -201,7 +199,6 @@ class EachUser:
 
 
 def test_every_route_as_each_kind_of_user():
-    needs_one_program('it has other categories')
     with Cluster(1, env=ENV) as cluster, make_users(cluster, EachUser.USERS):
         door = EachUser(cluster.nodes[0])
         try:

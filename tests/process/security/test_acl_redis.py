@@ -1,7 +1,7 @@
 """Applies the same random ACL rules, valid and invalid, to Redis and Synaxis, and compares the permissions."""
 import random
 
-from harness import Cluster, needs_one_program, wait_raised
+from harness import Cluster, wait_raised
 from resp import Client, RespError
 from streams_compare import Redis
 from traits import traits
@@ -40,7 +40,6 @@ def categories(client):
 
 @traits(tier='extended')
 def test_rules_mean_what_they_do_to_redis():
-    needs_one_program('it does not know users')
     dice, wrong = random.Random(7), {}
     with Redis() as redis, Cluster(1) as cluster:
         wait_raised(cluster)

@@ -2,7 +2,7 @@
 import contextlib
 import json
 
-from harness import Cluster, acquire, expect_error, needs_one_program, needs_raft, wait_for
+from harness import Cluster, acquire, expect_error, needs_raft, wait_for
 from resp import RespError, encode
 from support.gateways import behind_gateways
 
@@ -14,7 +14,6 @@ def audited(node):
 
 
 def test_a_forced_lock_names_who_did_it():
-    needs_one_program('it has no audit lines')
     with Cluster(3, env={'LOG_FORMAT': 'json'}) as cluster:
         node = cluster.nodes[1]
         with node.client() as client:
@@ -49,7 +48,6 @@ def test_bulk_deletions_name_who_did_them_at_members_and_gateways():
 
 
 def test_a_change_of_members_names_who_did_it():
-    needs_one_program('it has no audit lines')
     needs_raft('the members are fixed')
     with Cluster(3, env={'LOG_FORMAT': 'json'}) as cluster:
         node = cluster.nodes[0]

@@ -5,7 +5,7 @@ With a password set, every port requires it, except on the routes that the OpenA
 import os
 import subprocess
 
-from harness import BINARY, Cluster, expect_error, free_port, needs_namespaces, needs_one_program, wait_for
+from harness import BINARY, Cluster, expect_error, free_port, needs_namespaces, wait_for
 from openapi import load
 from resp import Client
 from traits import traits
@@ -34,7 +34,6 @@ def test_no_address_beyond_loopback_without_authentication():
 
 
 def test_localhost_that_resolves_beyond_loopback_needs_authentication():
-    needs_one_program('it believes the name')
     needs_namespaces('the node needs a hosts file of its own')
     with Cluster(1, start=False) as cluster:
         hosts = os.path.join(cluster.base, 'hosts')
@@ -47,7 +46,6 @@ def test_localhost_that_resolves_beyond_loopback_needs_authentication():
 
 
 def test_every_port_asks_for_the_password():
-    needs_one_program('it has other paths')
     metrics = free_port()
     with Cluster(1, env={**GUARDED, 'METRICS_PORT': str(metrics)}) as cluster:
         node = cluster.nodes[0]

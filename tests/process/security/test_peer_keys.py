@@ -5,7 +5,7 @@ import stat
 import subprocess
 import tempfile
 
-from harness import BINARY, CALM, SLOW, Cluster, acquire, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, SLOW, Cluster, acquire, released, retry, wait_for, wait_raised
 from history import Load
 from proxy import ProxiedCluster
 from support.pbft import copy, keyed, keygen
@@ -191,7 +191,6 @@ def test_from_a_secret_to_keys_node_by_node():
 
 
 def tampered(env, keys):
-    needs_one_program('its frames have no codes')
     cluster = ProxiedCluster(3, {**CALM, **env}, start=False, proxy=TamperingProxy)
     return keyed(cluster) if keys else cluster
 

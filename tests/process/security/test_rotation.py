@@ -1,5 +1,5 @@
 """Changes PEER_SECRET and REQUIREPASS by rolling restarts under load (docs/security.md, "Changing secrets")."""
-from harness import ANY_RELEASE, CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released
+from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released
 from resp import Client
 from support.all_clients import Clients
 from traits import traits
@@ -38,7 +38,6 @@ def other_logs(cluster):
 
 
 def test_secrets_change_while_clients_go_on():
-    needs_one_program('it knows one secret')
     with Cluster(3, env={**CALM, **FIRST}) as cluster:
         use_password(cluster.nodes, FIRST['REQUIREPASS'])
         with Clients(cluster.nodes) as clients:
@@ -55,7 +54,7 @@ def test_secrets_change_while_clients_go_on():
 
 def test_an_older_release_links_with_the_old_secret():
     """The older release does not indicate which secret it uses. Links must come up whichever side connects."""
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     needs_raft('there is no earlier release with it')
     old = released()
     with Cluster(3, env={**CALM, **FIRST}, start=False) as cluster:

@@ -8,7 +8,7 @@ import struct
 import subprocess
 import threading
 
-from harness import BINARY, MEMORY_SLACK, SLOW, Cluster, acquire, free_port, needs_one_program, wait_for
+from harness import BINARY, MEMORY_SLACK, SLOW, Cluster, acquire, free_port, wait_for
 from resp import Client, RespError, encode
 from support.redis_state import RedisState
 from traits import traits
@@ -29,7 +29,6 @@ def plain(port, request):
 
 
 def test_a_peer_that_resets_the_connection_is_not_said_to_lack_tls() -> None:
-    needs_one_program('it logs that the peer does not use TLS', since=11)
     with Cluster(2, tls=True) as cluster:
         node, peer = cluster.nodes
         peer.kill()
@@ -84,7 +83,6 @@ def test_a_mismatch_of_tls_and_plaintext_is_reported():
 
 @traits(tier='full')
 def test_a_peer_is_the_node_that_its_certificate_names():
-    needs_one_program('it has no TLS')
     with Cluster(3, tls=True) as cluster:
         one, two, three = cluster.nodes
         keygen(cluster, 'n3', out='foreign')

@@ -4,7 +4,7 @@ import re
 import socket
 import struct
 
-from harness import SLOW, Cluster, acquire, needs_one_program, wait_for
+from harness import SLOW, Cluster, acquire, wait_for
 from resp import Client, encode
 from traits import traits
 
@@ -13,7 +13,6 @@ PLACES = 344  # The client connection limit: 600 open files, minus those that a 
 
 
 def test_unauthenticated_clients_cannot_use_up_all_connections():
-    needs_one_program('it gives a place to whoever came first')
     with Cluster(1, env={'REQUIREPASS': 'right'}, wrapper=['prlimit', '--nofile=600:600']) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
         known = stack.enter_context(node.client())
@@ -29,7 +28,6 @@ def test_unauthenticated_clients_cannot_use_up_all_connections():
 
 @traits(tier='extended')
 def test_unread_errors_before_login_use_little_memory():
-    needs_one_program('it keeps megabytes of them')
     with Cluster(1, env={'REQUIREPASS': 'right'}) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
         before = node.memory_kib()
@@ -47,7 +45,6 @@ def test_unread_errors_before_login_use_little_memory():
 
 
 def test_wrong_passwords_are_logged():
-    needs_one_program('it does not')
     with Cluster(1, env={'REQUIREPASS': 'right'}) as cluster:
         node = cluster.nodes[0]
         with Client(node.resp) as client:
@@ -59,7 +56,6 @@ def test_wrong_passwords_are_logged():
 
 
 def test_silent_peers_and_oversized_handshakes_are_dropped():
-    needs_one_program('it waits for 8 MiB')
     with Cluster(3, env={'PEER_SECRET': 'sixteen bytes and more'}) as cluster:
         node = cluster.nodes[0]
         before = node.refused('peer')

@@ -7,7 +7,7 @@ import re
 import shlex
 import subprocess
 
-from harness import BINARY, ROOT, SLOW, Cluster, expect_error, needs_one_program, read_terminal, retry, wait_for, wait_raised
+from harness import BINARY, ROOT, SLOW, Cluster, expect_error, read_terminal, retry, wait_for, wait_raised
 from resp import Client, as_map
 from support.manual_examples import PYTHON
 from support.programs import celery_worker, check_program, javascript, python
@@ -58,7 +58,6 @@ def examples():
 
 @contextlib.contextmanager
 def one_node():
-    needs_one_program('it does not know users')
     with Cluster(1) as cluster, cluster.nodes[0].client(timeout=20) as client:
         wait_raised(cluster)
         yield cluster, client
@@ -202,7 +201,6 @@ def test_a_typed_password_is_not_shown():
 
 
 def test_acl_files_as_people_save_them():
-    needs_one_program('it does not know users')
     text = '# Users\n\n  #user old on nopass +@all\n \nuser ann on >p#w ~a* +get   # and +set, later\n\tuser\tbob\ton\t>pw\t+ping\n'
     saved = [('\ufeff' + text.replace('\n', '\r\n')).encode(), text.encode(), text.replace('\n', '\r').encode(),
              text.replace('\n', '\r\n').encode('utf-16'), text.rstrip().encode()]

@@ -5,7 +5,7 @@ import os
 import signal
 import subprocess
 
-from harness import BINARY, CALM, SLOW, Cluster, Skip, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import BINARY, CALM, SLOW, Cluster, Skip, acquire, expect_error, retry, wait_for, wait_raised
 from resp import as_map
 from support.pbft import LIAR
 from traits import traits
@@ -26,7 +26,6 @@ def synaxis(nodes, *words):
 @contextlib.contextmanager
 def with_a_liar(lies):
     """Yields the nodes of a PBFT cluster, the liar first, and a client of an honest one."""
-    needs_one_program('LOCK.VERIFY needs cluster version 7')
     if not os.path.exists(LIAR):
         raise Skip('tests/liar/synaxis-liar is not built')
     with Cluster(4, pbft=True, env=CALM) as cluster:
@@ -45,7 +44,6 @@ def info(client, resource):
 
 
 def test_verify_confirms_only_a_grant_that_is_held():
-    needs_one_program('LOCK.VERIFY needs cluster version 7')
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
 
@@ -101,7 +99,6 @@ def test_invented_grants_and_values_are_not_believed():
 
 
 def test_a_refused_login_is_reported_as_without_verify():
-    needs_one_program('LOCK.VERIFY needs cluster version 7')
     with Cluster(4, pbft=True, env={**CALM, 'REQUIREPASS': 'a password that the command lacks'}) as cluster:
         for words in (('cache', 'get', 'price'), ('lock', 'acquire', 'job'), ('backup', f'{cluster.base}/backup')):
             addresses = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.all)
@@ -130,7 +127,6 @@ def test_lock_run_sees_through_invented_renewals():
 
 
 def test_a_verified_run_waits_for_its_owner_unless_it_is_nested():
-    needs_one_program('it re-enters the lock')
     with Cluster(4, pbft=True, env=CALM) as cluster:
         wait_raised(cluster)
         run = 'lock', 'run', 'job', '--verify', '--owner', 'ann', '--wait', 0

@@ -2,7 +2,7 @@
 import os
 import tarfile
 
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import as_map, encode
 from support.backups import rescue
 from support.compat_data import FOLDER, make_snapshots, restart, speaker, tags_of
@@ -134,7 +134,6 @@ def test_the_copies_of_headers_are_bounded_in_a_transaction():
 
 @traits(tier='default')
 def test_a_lock_lasts_the_lock_ttl_of_the_node_that_received_the_script():
-    needs_one_program('an earlier release ignores the setting')
     with Cluster(3, CALM, per_node={'n1': {'LOCK_TTL': '10m'}, 'n2': {'LOCK_TTL': '20m'}}) as cluster:
         wait_raised(cluster)
         for node, ttl_ms in zip(cluster.nodes, [600_000, 1_200_000, 30_000]):
@@ -160,7 +159,6 @@ def check_replayed_scripts(node):
 def test_directories_on_which_a_release_aborted_open_and_can_be_rescued():
     """tests/compat/make_aborted.py has recorded them."""
     needs_raft('the data is that of a Raft cluster')
-    needs_one_program('an earlier release aborts')
     with Cluster(3, CALM, start=False) as old, Cluster(names=['s1'], start=False) as new:
         with tarfile.open(os.path.join(FOLDER, '68e3423', 'aborted.tar.xz')) as archive:
             archive.extractall(old.base)

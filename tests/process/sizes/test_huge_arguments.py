@@ -8,7 +8,7 @@ import os
 import random
 import re
 
-from harness import CALM, HEAVY, SLOW, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, SLOW, Cluster, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
 from support.command_table import all_calls
 from traits import traits
@@ -144,7 +144,6 @@ def build_state(node, commands):
 
 
 def send_every_command(cluster, scale):
-    needs_one_program('an earlier release aborts')
     wait_raised(cluster)
     node, generator = cluster.followers()[0], Generator(SEED, scale)
     with node.client() as client:

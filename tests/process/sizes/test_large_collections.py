@@ -4,7 +4,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from harness import CALM, HEAVY, SANITIZER, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, SANITIZER, Cluster, needs_raft, retry, wait_for, wait_raised
 from resp import encode, text
 from traits import traits
 
@@ -14,7 +14,6 @@ MIB = 1 << 20
 
 
 def prepare(cluster):
-    needs_one_program('older nodes have no collections')
     wait_raised(cluster)
 
 

@@ -2,7 +2,7 @@
 import os
 import shutil
 
-from harness import CALM, HEAVY, Cluster, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, Cluster, blocked, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import encode
 from support.backups import back_up, restore
 from support.compat_data import make_snapshots, restart, speaker
@@ -15,7 +15,6 @@ LONG = 'abcdefg' * (5 * MIB // 7)  # This exceeds a frame, a piece of a snapshot
 
 
 def prepare(cluster):
-    needs_one_program('older nodes limit an element to 1 MiB')
     wait_raised(cluster)
 
 

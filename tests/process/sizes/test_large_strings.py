@@ -3,7 +3,7 @@ import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_raft, wait_for, wait_raised
 from resp import Client
 from streams_compare import Redis
 from support.large_values import MIB, pipeline, transaction
@@ -24,7 +24,6 @@ return replies
 
 
 def prepare(cluster):
-    needs_one_program('older nodes change only strings of up to 1 MiB')
     wait_raised(cluster)
 
 

@@ -2,7 +2,7 @@
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import CALM, HEAVY, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
 from traits import traits
 
@@ -13,7 +13,6 @@ SETTINGS = {**CALM, **HEAVY}
 
 
 def prepare(cluster):
-    needs_one_program('older nodes limit a unit to one entry')
     wait_raised(cluster)
     for node in cluster.nodes:
         with node.client() as client:

@@ -4,7 +4,7 @@ import select
 import signal
 import time
 
-from harness import SLOW, Cluster, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import SLOW, Cluster, free_port, needs_raft, retry, wait_for, wait_raised
 from resp import encode
 from support.deployment import Listener
 from support.status import ask
@@ -32,7 +32,6 @@ def block(node, client):
 
 @traits(pbft=True)
 def test_a_long_script_causes_no_election_expiry_or_timeout():
-    needs_one_program('it has no long commands')
     with Cluster(3, env=SETTINGS, tls=True) as cluster:
         wait_raised(cluster)
         node = cluster.followers()[0]
@@ -56,7 +55,6 @@ def test_a_long_script_causes_no_election_expiry_or_timeout():
 
 @traits(tier='default')
 def test_a_busy_node_answers_probes_and_feeds_the_watchdog():
-    needs_one_program('it has no long commands')
     needs_raft('one node is enough')
     port, systemd = free_port(), Listener(f'@synaxis-busy-{os.getpid()}')
     with Cluster(1, env={'WORK_CEILING': '60s', 'PROBE_PORT': str(port), **systemd.env}) as cluster:
@@ -73,7 +71,6 @@ def test_a_busy_node_answers_probes_and_feeds_the_watchdog():
 
 
 def test_a_node_without_a_replica_waits_until_the_busy_node_freezes():
-    needs_one_program('it has no long commands')
     needs_raft('every node has a replica')
     with Cluster(2, env={**SETTINGS, 'REPLICATION_FACTOR': '1'}) as cluster:
         wait_raised(cluster)
@@ -89,7 +86,6 @@ def test_a_node_without_a_replica_waits_until_the_busy_node_freezes():
 
 
 def test_under_pbft_all_replicas_execute_a_long_read():
-    needs_one_program('it has no long commands')
     with Cluster(4, env=SETTINGS, pbft=True) as cluster:
         wait_raised(cluster)
         primary, backup = cluster.leader(), cluster.followers()[0]

@@ -1,5 +1,5 @@
 """A blocked XREAD sees its streams after each command of a writer's pipeline, as in Redis."""
-from harness import SLOW, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import SLOW, Cluster, needs_raft, wait_for, wait_raised
 from resp import Client, RespError, encode
 from streams_compare import Redis
 from support.blocking import waits
@@ -59,7 +59,6 @@ def test_redis_behaves_as_expected():
 
 def test_at_a_node():
     """Followers and PBFT are left to test_blocked_read.c, because a leader change may let a reader miss an entry."""
-    needs_one_program('leaders report blocked readers from cluster version 11 on', since=11)
     with Cluster(1, {'REQUEST_TIMEOUT': '30000'}) as cluster:
         wait_raised(cluster)
         port = cluster.nodes[0].resp
@@ -70,6 +69,5 @@ def test_at_a_node():
 
 def test_at_a_gateway():
     needs_raft('gateways need Raft')
-    needs_one_program('leaders report blocked readers from cluster version 11 on', since=11)
     with behind_gateways(members=1) as (_, gateway):
         check_all(gateway.resp, gateway.resp)

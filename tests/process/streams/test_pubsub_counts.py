@@ -108,7 +108,6 @@ def test_a_transaction_over_http_counts_across_gateways():
 
 @traits(tier='default')
 def test_numsub_in_scripts_obeys_access_rules_and_limits():
-    needs_one_program('scripts cannot call PUBSUB', since=10)
     with Cluster(1, env={'WORK_CEILING': '10ms'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for subcommand in ('CHANNELS', 'NUMPAT', 'NOSUCH'):
@@ -123,7 +122,6 @@ def test_numsub_in_scripts_obeys_access_rules_and_limits():
 
 @traits(tier='default')
 def test_a_restarted_node_learns_the_counts_and_a_dead_one_stops_counting():
-    needs_one_program('older nodes do not report their subscribers')
     with Cluster(3, env={'REQUEST_TIMEOUT': '30000'}) as cluster:
         wait_raised(cluster)
         first, second, _ = cluster.nodes
@@ -138,7 +136,6 @@ def test_a_restarted_node_learns_the_counts_and_a_dead_one_stops_counting():
 
 
 def test_a_publisher_gets_its_reply_before_its_own_message():
-    needs_one_program('older nodes send the message first')
     with Cluster(3, env=NO_ELECTIONS) as cluster:
         wait_raised(cluster)
         settled(cluster)

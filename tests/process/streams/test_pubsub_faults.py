@@ -2,7 +2,7 @@
 import contextlib
 import signal
 
-from harness import ANY_RELEASE, BINARY, CALM, PBFT, SLOW, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for
+from harness import BINARY, CALM, PBFT, SLOW, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for
 from proxy import ProxiedCluster
 from resp import encode
 from support.compat_data import make_snapshots, speaker
@@ -30,7 +30,6 @@ def test_subscribers_miss_nothing_when_the_leader_dies():
 
 
 def test_a_subscription_counts_while_no_group_answers():
-    needs_one_program('it counts only confirmed subscriptions', since=10)
     with Cluster(3, {'GROUPS': '1', 'REQUEST_TIMEOUT': '600000'}) as cluster:
         node = cluster.followers()[0]
         others = [other for other in cluster.all if other is not node]
@@ -150,7 +149,7 @@ def test_a_message_waits_until_older_cached_copies_are_gone():
 @traits(tier='full')
 def test_an_older_cluster_refuses_until_it_is_upgraded():
     needs_raft('the older cluster uses Raft')
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     with Cluster(1, start=False) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
         for binary in released('a027c02'), BINARY:

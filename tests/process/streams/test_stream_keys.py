@@ -4,7 +4,7 @@ import signal
 import threading
 import time
 
-from harness import CALM, SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, blocked, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies
 from traits import traits
@@ -259,7 +259,6 @@ def test_creating_a_stream_invalidates_cached_misses_on_every_node():
 
 def test_publishing_to_a_stream_invalidates_tracked_reads():
     needs_raft('CLIENT TRACKING is refused')
-    needs_one_program('it does not track streams')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         writer, reader = cluster.nodes[0].client(), cluster.nodes[0].client(proto=3)
@@ -404,7 +403,6 @@ def test_topics_are_no_keys_and_flushall_leaves_them():
 
 
 def test_set_replaces_a_stream():
-    needs_one_program('it keeps both')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]
@@ -416,7 +414,6 @@ def test_set_replaces_a_stream():
 
 
 def test_transactions_and_scripts_run_key_commands_on_streams():
-    needs_one_program('it refuses them')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]
@@ -480,7 +477,6 @@ def keys_with_different_leaders(cluster, client):
 def test_xreadgroup_that_cannot_block_waits_for_a_slow_stream():
     """The leader of one stream is suspended for longer than a blocking read would wait for it."""
     needs_raft('it has one group')
-    needs_one_program('it leaves a slow stream out')
     with Cluster(3, env={**CALM, 'REQUEST_TIMEOUT': '60000'}, sharded=True) as cluster:
         wait_raised(cluster)
         writer = clients(cluster)[0]

@@ -4,7 +4,7 @@ import random
 import shutil
 
 from faults import Faults
-from harness import HEAVY, SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import HEAVY, SLOW, Cluster, blocked, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, encode
 from support.backups import back_up, files_of, flip, rescue, restore
 from support.compat_data import make_snapshots, restart, speaker
@@ -24,7 +24,6 @@ STORE_DIGEST = """local digest = ''
 
 
 def started(count, **options):
-    needs_one_program('it needs the limits of cluster version 9')
     return Cluster(count, **options)
 
 

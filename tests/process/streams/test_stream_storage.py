@@ -3,7 +3,7 @@ import os
 import shutil
 import threading
 
-from harness import ANY_RELEASE, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError
 from support.backups import back_up, restore
 from support.compat_data import make_snapshots, restart, speaker
@@ -122,7 +122,7 @@ def test_full_memory_refuses_new_streams_only():
 @traits(tier='full')
 def test_streams_are_adopted_while_clients_write():
     needs_raft('the fixtures of test_compat_data cover PBFT')
-    needs_one_program('it starts an earlier release itself', ANY_RELEASE)
+    needs_one_program('it starts an earlier release itself')
     with Cluster(3, start=False) as cluster:
         old = released('a027c02')
         for node in cluster.nodes:

@@ -2,12 +2,11 @@
 import contextlib
 import re
 
-from harness import Cluster, needs_one_program, wait_for, wait_raised
+from harness import Cluster, wait_for, wait_raised
 
 
 @contextlib.contextmanager
 def started(count=3, env=None, kind=Cluster, **options):
-    needs_one_program('blocking pops need cluster version 8')
     with kind(count, env, **options) as cluster:
         wait_raised(cluster)
         yield cluster

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import threading
 
-from harness import BINARY, PBFT, ROOT, SANITIZER, SLOW, Cluster, Skip, needs_one_program, wait_for, wait_raised
+from harness import BINARY, PBFT, ROOT, SANITIZER, SLOW, Cluster, Skip, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import as_map
 
@@ -25,7 +25,6 @@ def addresses(*places):
 @contextlib.contextmanager
 def single_node(**options):
     """Yields a node, and a plain client with which a test checks what the library has done."""
-    needs_one_program('the library needs cluster version 9')
     with Cluster(1, **options) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client(3) as client:
@@ -35,7 +34,6 @@ def single_node(**options):
 @contextlib.contextmanager
 def faulty_cluster():
     """Yields a cluster that tolerates one fault()."""
-    needs_one_program('the library needs cluster version 9')
     with ProxiedCluster(4 if PBFT else 3) as cluster:
         wait_raised(cluster)
         yield cluster

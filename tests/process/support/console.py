@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import threading
 
-from harness import ROOT, SLOW, Cluster, Skip, needs_one_program, network_interfaces
+from harness import ROOT, SLOW, Cluster, Skip, network_interfaces
 
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console', 'node_modules')
 # What a script can do to the cluster with fault() of browser.mjs. Those on gateways need a ProxiedGatewayCluster with
@@ -52,7 +52,6 @@ def run_script(script, cluster, env):
 def browse(script, cluster_class=Cluster, site='http://127.0.0.1', **options):
     """Runs a script of tests/console against a new cluster. If the script fails, its output is the failure message.
     `site` is the scheme and host by which the browser reaches the first node."""
-    needs_one_program('its console differs', since=11)
     if not shutil.which('node') or not os.path.isdir(os.path.join(PACKAGES, 'playwright-core')):
         raise Skip('playwright-core is not there: tools/setup.sh test could not fetch it from npm')
     if not shutil.which('chromium'):

@@ -1,7 +1,7 @@
 """Reads INFO databases, and adds the user that drains a full database."""
 import re
 
-from harness import Node, needs_one_program, retry, wait_for
+from harness import Node, retry, wait_for
 from resp import Client
 
 
@@ -17,7 +17,6 @@ def is_full(client: Client, database: int, resource: str) -> bool:
 
 def add_worker(node: Node) -> None:
     """Adds the user `jobs`, with the password `secret` and the rule `worker`, and waits until this node knows it."""
-    needs_one_program('it has no overdraft', since=12)
     with node.client(timeout=60) as client:
         retry(client.cmd, 'ACL', 'SETUSER', 'jobs', 'on', '>secret', '~*', '&*', '+@all', 'worker')
         wait_for('the user', lambda: client.cmd('AUTH', 'jobs', 'secret'))

@@ -2,7 +2,7 @@
 import contextlib
 import random
 
-from harness import Cluster, needs_one_program, wait_raised
+from harness import Cluster, wait_raised
 from resp import Client
 from streams_compare import Redis
 from support.import_support import pipeline
@@ -15,7 +15,6 @@ BINARY_TEXT = b'\xff\x00\r\n$1\r\n'
 @contextlib.contextmanager
 def servers(*redis_options, nodes=1, **cluster_options):
     """Yields a Redis, a cluster, and a client of each."""
-    needs_one_program('an import needs cluster version 8')
     with Redis(*redis_options) as redis, Cluster(nodes, **cluster_options) as cluster:
         wait_raised(cluster)
         with Client(redis.port) as old, cluster.nodes[0].client() as new:

@@ -12,7 +12,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import BINARY, SLOW, needs_one_program, wait_for
+from harness import BINARY, SLOW, wait_for
 from support.programs import Process
 
 Result = subprocess.CompletedProcess[str]
@@ -101,6 +101,5 @@ class Site:
 
 @contextlib.contextmanager
 def site() -> Iterator[Site]:
-    needs_one_program('synaxis init is new in release 0.10.0', since=12)
     with tempfile.TemporaryDirectory(prefix='synaxis-test-') as base, contextlib.ExitStack() as running:
         yield Site(Path(base), running)

@@ -1,5 +1,5 @@
 """Provides a cluster with the command engine, and sample commands for its types of key."""
-from harness import CALM, Cluster, expect_error, needs_one_program, retry, wait_raised
+from harness import CALM, Cluster, expect_error, retry, wait_raised
 
 # Each row has a command, its reply and its keyspace notifications.
 HASHES = [
@@ -56,7 +56,6 @@ STRINGS = [
 
 
 def cluster_with_engine(count, **options):
-    needs_one_program('it has no collections')
     cluster = Cluster(count, **{'env': CALM, **options})
     try:
         wait_raised(cluster)

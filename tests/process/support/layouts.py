@@ -1,7 +1,7 @@
 """Starts clusters whose nodes serve different services."""
 import contextlib
 
-from harness import PBFT, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import PBFT, Cluster, acquire, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
 
 THREE = ('lock_manager', 'queue_node', 'cache_node')
@@ -10,7 +10,6 @@ CALL = 'return redis.call(unpack(ARGV))'
 
 
 def cluster_of(types, env=None, **options):
-    needs_one_program('these layouts have the engine from cluster version 9 on')
     if len(types) == 1:
         return Cluster(1, env={'NODE_TYPE': types[0], **(env or {})}, **options)
     needs_raft('all nodes serve the same')
@@ -45,7 +44,6 @@ def pipelined(client, commands):
 
 def typed(types, **options):
     """Returns a cluster in which each node has the NODE_TYPE that `types` gives for its name."""
-    needs_one_program('it does not divide groups among services')
     return Cluster(len(types), names=list(types), per_node={name: {'NODE_TYPE': word} for name, word in types.items()}, **options)
 
 

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import time
 
-from harness import BINARY, SLOW, needs_one_program
+from harness import BINARY, SLOW
 from support.backups import tool
 
 LIAR = os.path.join(os.path.dirname(BINARY), 'tests', 'liar', 'synaxis-liar')
@@ -29,7 +29,6 @@ def keygen(*words, cwd):
 
 def keyed(cluster):
     """Generates keys for an unstarted cluster, and gives each node its own PEER_KEYS directory."""
-    needs_one_program('it has no PEER_KEYS')
     names = [node.name for node in cluster.nodes]
     assert keygen(*names, cwd=cluster.base).returncode == 0
     for node in cluster.nodes:

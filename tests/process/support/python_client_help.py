@@ -11,7 +11,7 @@ import threading
 import unittest
 from concurrent.futures import Future
 
-from harness import CALM, ROOT, SLOW, Cluster, free_port, needs_one_program, wait_for, wait_raised
+from harness import CALM, ROOT, SLOW, Cluster, free_port, wait_for, wait_raised
 from resp import as_map, encode
 from support.pausing_relay import start
 
@@ -35,7 +35,6 @@ def addresses(*nodes):
 @contextlib.contextmanager
 def one_node(**env):
     """Yields a node and a client of it."""
-    needs_one_program('the library needs the newest cluster version')
     with Cluster(1, env={**CALM, **env}) as cluster:
         wait_raised(cluster)
         with synaxis.connect(addresses(*cluster.nodes)) as client:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from harness import BINARY, ROOT, SLOW, Cluster, needs_one_program, retry, wait_raised
+from harness import BINARY, ROOT, SLOW, Cluster, retry, wait_raised
 from resp import text
 from support.programs import Process
 
@@ -80,7 +80,6 @@ def finish(process: Process, succeeds: bool = True) -> str:
 
 @contextlib.contextmanager
 def shell(nodes: int = 1, **options: Any) -> Iterator[Shell]:
-    needs_one_program('the recipes describe this release', since=11)
     with Cluster(nodes, **options) as cluster, contextlib.ExitStack() as running:
         wait_raised(cluster)
         yield Shell(cluster, running)

@@ -1,5 +1,5 @@
 """Builds commands and values of the largest sizes."""
-from harness import CALM, Cluster, needs_one_program, wait_raised
+from harness import CALM, Cluster, wait_raised
 
 NAME_BYTES, MIB = 16 << 10, 1 << 20
 CALL = 'return redis.call(unpack(ARGV))'
@@ -17,7 +17,6 @@ LARGEST_PAYLOAD = 554_063  # with which release 68e3423 could store that message
 
 
 def upgraded_cluster(count=3, **settings):
-    needs_one_program('an earlier release has other limits')
     cluster = Cluster(count, {**CALM, **settings})
     wait_raised(cluster)
     return cluster

@@ -8,7 +8,7 @@ import pathlib
 import shutil
 import subprocess
 
-from harness import ANY_RELEASE, BINARY, CALM, ROOT, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import BINARY, CALM, ROOT, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
 from openapi import load
 from resp import RespError, as_map, encode
 from support.api_stories import operations, tell_keys, tell_locks, tell_queues
@@ -37,7 +37,7 @@ def symbols(path, *options):
 
 
 def start(cluster, program):
-    needs_one_program('the test needs a special build', ANY_RELEASE)
+    needs_one_program('the test needs a special build')
     for node in cluster.all:
         node.program = str(program)
         node.env['LEGACY_TRACE'] = f'{cluster.base}/trace'

@@ -7,7 +7,7 @@ import contextlib
 import random
 import time
 
-from harness import ANY_RELEASE, BINARY, Cluster, cluster_version, expect_error, needs_one_program, released, retry, wait_raised
+from harness import BINARY, Cluster, cluster_version, expect_error, needs_one_program, released, retry, wait_raised
 from support.comparison import LENGTH, SEED, Server, chunks, final_state, repeatable, report, same
 from support.random_commands import NAMES, Commands
 from traits import traits
@@ -54,7 +54,7 @@ def results(server, commands, seed):
 @contextlib.contextmanager
 def at_the_old_version(binary=BINARY, count=1):
     """Yields the nodes of a cluster that a027c02 has created, and that runs `binary` without CLUSTER.UPGRADE."""
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     with Cluster(count, env={'GROUPS': '1', 'REQUEST_TIMEOUT': '20000'}, start=False) as cluster:
         for node in cluster.nodes:
             node.start(released('a027c02'))

@@ -7,8 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from backups.test_replay import Standby
-from harness import (ANY_RELEASE, CALM, SANITIZER, Cluster, Skip, cluster_version, expect_error, needs_one_program, needs_raft, released,
-                     retry, wait_for, wait_raised)
+from harness import CALM, SANITIZER, Cluster, Skip, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, RespError, encode
 from support.archiver import Archiver
 from support.compat_data import data_sets, open_stored
@@ -25,7 +24,7 @@ TRAITS = traits(tier='extended')
 def begun_by(commit: str, members: int = 1, **settings: str) -> Iterator[Cluster]:
     """Yields a cluster that runs an earlier release."""
     needs_raft('under PBFT the version rises by itself')
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     with Cluster(members, env={**CALM, 'GROUPS': '2', **settings}, start=False) as cluster:
         start_as(cluster, released(commit))
         wait_raised(cluster)
@@ -223,7 +222,7 @@ def test_the_consumer_groups_of_streams_stop_the_upgrade_from_version_8() -> Non
 
 def test_the_forecast_holds_for_the_streams_of_version_6() -> None:
     needs_raft('under PBFT the version rises by itself')
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     cluster, _ = open_stored(data_sets('streams', 6)[-1])
     with cluster:
         cluster.start()

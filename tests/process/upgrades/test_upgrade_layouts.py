@@ -1,5 +1,5 @@
 """Clusters of every NODE_TYPE layout are upgraded node by node under load, keep their data, and then use the command engine."""
-from harness import ANY_RELEASE, BINARY, Cluster, needs_one_program, released, wait_for, wait_raised
+from harness import BINARY, Cluster, needs_one_program, released, wait_for, wait_raised
 from support.all_clients import Clients
 from support.compat_contents import FAR
 from support.compat_data import agree, answer, restart, services_of, speaker, steady
@@ -53,7 +53,7 @@ def fill(cluster, layout):
 
 
 def upgrade(release, layout, env=None, pbft=False):
-    needs_one_program('it starts an earlier release itself', ANY_RELEASE)
+    needs_one_program('it starts an earlier release itself')
     print(f'{release}: {layout}')
     groups = 2 * min(3, len({tuple(services) for services in layout}))
     with Cluster(len(layout), env={'GROUPS': str(groups), **(env or {})}, per_node=node_types(layout), start=False, pbft=pbft) as cluster:

@@ -1,5 +1,5 @@
 """A rolling upgrade from cluster version 8 under load. That version's limits hold until the cluster version is raised."""
-from harness import ANY_RELEASE, BINARY, CALM, Cluster, cluster_version, needs_one_program, released, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, cluster_version, needs_one_program, released, wait_for, wait_raised
 from resp import RespError, encode
 from support.all_clients import Clients
 from support.upgrades import fill_logs, start_as, stop
@@ -51,7 +51,7 @@ def outcomes(node):
 
 
 def upgrade(pbft):
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     old = released('68e3423')
     with Cluster(4 if pbft else 3, env={**CALM, 'GROUPS': '2', 'REQUEST_TIMEOUT': '30s'}, start=False, pbft=pbft) as cluster:
         start_as(cluster, old)

@@ -6,7 +6,7 @@ import contextlib
 import itertools
 import threading
 
-from harness import ANY_RELEASE, BINARY, CALM, PBFT, SLOW, cluster_version, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, PBFT, SLOW, cluster_version, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import RespError, encode, text
 from support.compat_engine import LOCKS, QUEUE
@@ -271,7 +271,7 @@ def prepare(cluster, release):
 
 
 def switch(settings, release='a027c02', layout=(), rounds=PIPELINES, activities=INTERRUPTED):
-    needs_one_program('this test has its own', ANY_RELEASE)
+    needs_one_program('this test has its own')
     settings = {**CALM, 'GROUPS': '3', 'REQUEST_TIMEOUT': str(int(10000 * SLOW)), **settings}
     with ProxiedCluster(len(layout) or 3 + PBFT, settings, start=False, per_node=node_types(layout)) as cluster, contextlib.ExitStack() as connections:
         old_nodes = prepare(cluster, release)
