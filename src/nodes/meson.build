@@ -228,5 +228,5 @@ node_files = service_files
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,
   c_pch : is_quick_build ? '../nodes/node_state.h' : [],
   include_directories : src_inc)
-nodes_dep = declare_dependency(link_with : [nodes_lib, legacy_handlers_lib, replicated_math_lib], include_directories : src_inc,
+nodes_dep = declare_dependency(link_with : [nodes_lib, replicated_math_lib], include_directories : src_inc,
   dependencies : [locks_dep, queue_dep, cache_dep, cache_ops_dep, rdb_dep, dependency('libcrypto'), consensus_dep, storage_dep, communication_dep, utils_dep])

@@ -82,7 +82,6 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     struct node *n = xcalloc(1, sizeof *n);
     syn_assert(o->self != 0 && o->groups > 0 && o->groups <= NODE_GROUPS_MAX);
     n->opt = *o;
-    services_attach(n);
     n->opt.bounds = bounds_or_default(o->bounds);
     if (o->sentinel_master[0] == '\0') {
         memcpy(n->opt.sentinel_master, SENTINEL_MASTER, sizeof SENTINEL_MASTER);

@@ -62,8 +62,6 @@ struct persist_wait {
 struct node {
     struct node_options opt;
     const struct fault_model *faults; /* that of opt.protocol */
-    /* What serves clients until the cluster is upgraded (legacy_handlers.h), or NULL if the program lacks it. */
-    const struct legacy_handlers *legacy;
     /* The node's name at start-up. It stays valid even if the node is removed from the member list. */
     char name[64];
     /* The monotonic time and the Unix time of the current event, and the same two clocks at start-up. */

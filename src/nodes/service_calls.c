@@ -24,18 +24,12 @@
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/queue_node/queue_usage.h"
 #include "nodes/legacy/replay/transactions.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/doors/subscriptions/peer_subscriptions.h"
 #include "nodes/base_node/replica/recorded_levels.h"
 
 static bool belongs_to(slice_t payload, uint8_t service_id)
 {
     return payload.len > 0 && payload.ptr[0] == service_id;
-}
-
-void services_attach(struct node *n)
-{
-    n->legacy = LEGACY_HANDLERS;
 }
 
 /* --- The event loop */
@@ -319,5 +313,6 @@ slice_t services_largest_topic(struct node *n, uint32_t database, bool by_disk)
 
 const struct transaction_format *services_transaction_format(const struct node *n)
 {
-    return n->doors->use_engine ? &ENGINE_TRANSACTIONS : n->legacy->transactions;
+    (void)n;
+    return &ENGINE_TRANSACTIONS;
 }

@@ -11,9 +11,6 @@
 struct call;
 struct command;
 
-/* Connects a new node to the optional parts of the program. Called before anything else. */
-void services_attach(struct node *n);
-
 /* --- The event loop */
 
 /* Passes the node's time to the cacher, which holds this node's cached copies. Called before each event. */

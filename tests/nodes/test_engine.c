@@ -10,7 +10,6 @@
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/node_state.h"
-#include "nodes/legacy_handlers.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -38,21 +37,8 @@ static int end(void **state)
     return 0;
 }
 
-static void test_an_idle_node_frees_an_abandoned_long_reply(void **state)
-{
-    struct one_node *o = *state;
-    struct buf reply = {0};
-    buf_append_str(&reply, "+nobody fetches this\r\n");
-    o->node->legacy->long_reply_keep(o->node, &reply, 0);
-    one_run(o, o->options.request_timeout_ms / 2);
-    assert_non_null(engine_node(o->node)->long_replies);
-    one_run(o, o->options.request_timeout_ms);
-    assert_null(engine_node(o->node)->long_replies);
-    buf_fini(&reply);
-}
-
 /* The field's removal waits for the disk, so the read is executed, discarded and repeated. */
-static void test_a_repeated_read_leaves_no_long_reply_behind(void **state)
+static void test_a_long_read_is_repeated_after_an_expiry(void **state)
 {
     struct one_node *o = *state;
     char hset[1100];
@@ -67,7 +53,6 @@ static void test_a_repeated_read_leaves_no_long_reply_behind(void **state)
     one_disk_catches_up(o);
     one_run(o, 10);
     assert_memory_equal(one_take(o, 1), "*8000\r\n", strlen("*8000\r\n"));
-    assert_null(engine_node(o->node)->long_replies);
 }
 
 enum { LARGE_BYTES = 1100 * 1000 };
@@ -391,8 +376,7 @@ static void test_a_stopping_node_lets_a_transaction_finish(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_an_idle_node_frees_an_abandoned_long_reply, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_repeated_read_leaves_no_long_reply_behind, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_long_read_is_repeated_after_an_expiry, begin, end),
         cmocka_unit_test_setup_teardown(test_a_write_whose_large_reply_is_lost_is_uncertain, begin_with_little_memory,
                                         end),
         cmocka_unit_test_setup_teardown(test_barrier, begin, end),

@@ -12,7 +12,7 @@ import sys
 
 # The headers that declare the constants which the templates use.
 HEADERS = ('page_parts.h', 'consensus/pbft/pbft_msg.h', 'nodes/cache_node/machine/cache_sm.h',
-           'nodes/replicated/engine/execution.h', 'nodes/legacy_handlers.h', 'nodes/node.h',
+           'nodes/replicated/engine/execution.h', 'nodes/node.h',
            'nodes/keyspace/host/message_backlog.h', 'nodes/queue_node/group_queue.h', 'lua/scripts.h',
            'utils/bounds.h', 'utils/config.h', 'utils/database.h', 'utils/limits.h')
 

@@ -27,7 +27,6 @@ CLEAN = {
     'src/nodes/lock_manager/fencing.h': '#include "utils/buf.h"\n',
     'src/nodes/queue_node/queue_machine.c': HEAD + '#include "nodes/lock_manager/fencing.h"\n',
     'src/nodes/legacy/old.c': HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n#include "nodes/queue_node/machine/queue_sm.h"\n',
-    'src/nodes/legacy/handlers/old.h': '',
     'src/nodes/service_calls.c': HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n',
     'src/io/loop.c': HEAD + '#include <uv.h>\n#include <unistd.h>\n#include "nodes/node.h"\nint x(void)\n{\n    return open("a", 0);\n}\n',
     'src/nodes/base_node.c': HEAD + '#include "nodes/node.h"\n/* time() and open() in a comment, "rand()" in a string */\n'
@@ -62,7 +61,6 @@ PLANTED = [
     ('replicated', 'src/nodes/state_machine/dedup.c', HEAD + '#include "../node.h"\n'),
     ('layer', 'src/nodes/queue_node/log/queue_log.c', HEAD + '#include "nodes/node.h"\n'),
     ('layer', 'src/nodes/geo/geo.c', HEAD),
-    ('legacy', 'src/nodes/doors/old.c', HEAD + '#include "nodes/legacy/handlers/old.h"\n'),
     ('uv', 'src/cli/cli.c', HEAD + '#include <uv.h>\n'),
     ('pure', 'src/nodes/doors/http.c', HEAD + '#include <sys/socket.h>\n'),
     ('pure', 'src/consensus/dice.c', HEAD + 'int d(void)\n{\n    return rand ();\n}\n'),

@@ -2,7 +2,7 @@
 
 A file may include headers of its own layer and of the layers below it. check_structure.py runs these rules:
   layer   an upward include that is not in EXCEPTIONS, an exception that is no longer needed, or a folder without a layer
-  legacy  too many files include headers of legacy/, or a file outside legacy/handlers/ includes one of its headers
+  legacy  too many files include headers of legacy/
 
 docs/internals/architecture.md, "Layers", describes the order.
 """
@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 NODES = 'src/nodes/'
 LEGACY = NODES + 'legacy/'
-LEGACY_HANDLERS = LEGACY + 'handlers/'
 LEGACY_USERS_MAX = 15
 THIS_FILE = 'tools/lint/structure_layers.py'
 
@@ -127,15 +126,11 @@ def check_layers(files: Iterable[str], includes: Sequence[Include], exceptions: 
 
 
 def check_legacy(includes: Sequence[Include], report: Report) -> None:
-    """Reports the includes that cross the boundary of legacy/. Tests may include any of its headers."""
+    """Reports the files that include legacy/, if there are too many. Tests may include any of its headers."""
     users: dict[str, int] = {}
     for source, line, header in includes:
-        if not header.startswith(LEGACY) or not source.startswith(('src/', 'sim/')):
-            continue
-        if not source.startswith(LEGACY):
+        if header.startswith(LEGACY) and source.startswith(('src/', 'sim/')) and not source.startswith(LEGACY):
             users.setdefault(source, line)
-        if header.startswith(LEGACY_HANDLERS) and not source.startswith(LEGACY_HANDLERS):
-            report(source, line, 'legacy', f'legacy/handlers/ must stay removable, so only it may include {header}')
     if len(users) > LEGACY_USERS_MAX:
         for source, line in users.items():
             report(source, line, 'legacy', f'one of {len(users)} files that include legacy/, at most {LEGACY_USERS_MAX}')

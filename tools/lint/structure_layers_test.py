@@ -68,10 +68,6 @@ class Legacy(unittest.TestCase):
         self.assertEqual(legacy_findings(users * 2 + ['tests/t.c', layers.LEGACY + 'replay/a.c'], 'replay/a.h'), [])
         self.assertIn('sim/more.c', legacy_findings([*users, 'sim/more.c'], 'replay/a.h'))
 
-    def test_only_the_handlers_include_their_headers(self):
-        outside = ['src/nodes/node.c', layers.LEGACY + 'replay/a.c']
-        self.assertEqual(legacy_findings([*outside, layers.LEGACY_HANDLERS + 'a.c'], 'handlers/a.h'), outside)
-
 
 class Replicated(unittest.TestCase):
     FROZEN = ('replicated/engine/execute.c', 'replicated/commands/keys/keys.c', 'lock_manager/machine/lock_sm.c', 'state_machine/dedup.h')
@@ -79,7 +75,7 @@ class Replicated(unittest.TestCase):
     def test_frozen_code_includes_only_frozen_code(self):
         for source in self.FROZEN:
             self.assertEqual(replicated_findings([(source, 'queue_node/machine/queue_sm.h'), (source, 'service_ids.h')]), [])
-            for header in ('node_state.h', 'doors/command.h', ROUTING, 'cache_node/group_cache.h', 'legacy/handlers/streams.h'):
+            for header in ('node_state.h', 'doors/command.h', ROUTING, 'cache_node/group_cache.h'):
                 self.assertEqual(replicated_findings([(source, header), (HOST, header)]), [(source, 7)])
 
     def test_an_open_header_must_not_lead_to_the_node(self):

@@ -31,7 +31,7 @@ PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis
                    'tests/cache/ops_tool': 'ops_tool', 'tests/scripts/script_tool': 'script_tool',
                    'tests/client/driver': 'client/driver', 'src/client/libsynaxis.a': r'libsynaxis\.a',
                    'tests/client/scenario_driver': 'scenario_driver', 'tests/client/forks': 'client/forks',
-                   'tests/legacy/synaxis-legacy-traced': 'synaxis-legacy-traced', 'tests/legacy/synaxis-no-handlers': 'synaxis-no-handlers'}
+                   'tests/legacy/synaxis-legacy-traced': 'synaxis-legacy-traced'}
 PROCESS_PACKAGES = {'drivers': r"'npm'|celery|\.m?js\b", 'more-drivers': r"'go'|golang|django|flask", 'job-queues': r'ruby-sidekiq|php-|python3-rq',
                     'frameworks': r'fastapi|gunicorn|uwsgi|gevent|pytest', 'recent-python': 'recent_python',
                     'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'", 'wheel': "'pip'",

@@ -17,8 +17,6 @@ static struct reply_format query_format(slice_t request)
         return (struct reply_format){.text = "bqqbbw[w]"};
     case CACHE_QUERY_COUNT:
         return (struct reply_format){.text = "bqq"};
-    case CACHE_QUERY_EXPIRETIME:
-        return (struct reply_format){.text = "bbq"};
     case CACHE_QUERY_WATCH:
         return (struct reply_format){.text = "bqb"};
     case CACHE_QUERY_RECALL:

@@ -353,8 +353,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         return QUERY_LATER;
     }
     uint64_t now = reads_time_ms(n, g, rd);
-    bool shows_expiry =
-        rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_EXPIRETIME);
+    bool shows_expiry = rd->query.len > 1 && rd->query.ptr[1] == CACHE_QUERY_SCAN;
     if (shows_expiry && cache_sm_next_due_ms(cache_machine(g)) <= now && reads_may_repeat(g, rd)) {
         return QUERY_REPEAT;
     }

@@ -4,7 +4,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/legacy_handlers.h"
 
 uint32_t node_cache_group(const struct node *n, slice_t key)
 {
@@ -80,8 +79,8 @@ bool node_cache_replica_memory(const struct node *n, uint32_t group, struct cach
 bool node_cache_quiet(const struct node *n)
 {
     const struct cache_doors *d = cache_doors(n);
-    bool quiet = cacher_quiet(cache_here(n)->cacher) && (cache_here(n)->legacy == NULL || !n->legacy->has_writes(n)) &&
-                 list_empty(&d->uploads) && list_empty(&d->downloads) && d->parts_in_flight == 0 && cache_here(n)->replaced.n == 0;
+    bool quiet = cacher_quiet(cache_here(n)->cacher) && list_empty(&d->uploads) && list_empty(&d->downloads) &&
+                 d->parts_in_flight == 0 && cache_here(n)->replaced.n == 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct group_cache *q = group_cache(&n->groups[i]);
         const struct cache_sm *m = cache_machine(&n->groups[i]);

@@ -77,7 +77,6 @@ struct node_cache {
     struct cache_out out;
     struct buf self[2];         /* messages of this node to itself */
     struct buf to[NODE_PEERS_MAX]; /* this turn's messages, by number of peer */
-    struct legacy_writes *legacy;
 };
 
 struct scripts *cache_scripts(struct node *n); /* shared by the doors and the machines of all groups, which are there before the service is opened, or not at all */
@@ -157,7 +156,7 @@ enum cache_query_kind {
     CACHE_QUERY_STATE,          /* key: u8 1, u64 epoch, u64 version, u8 exists, u8 home_state, u32 owner, u32 n, u32 sharers */
     CACHE_QUERY_COUNT,          /* u64 keys, u64 bytes */
     CACHE_QUERY_RANDOM,         /* reserved: it is refused as unknown */
-    CACHE_QUERY_EXPIRETIME,           /* key: u8 1, u8 exists, u64 Unix time when it goes, 0: never. Not known to who speaks CLUSTER_VERSION_FIRST */
+    CACHE_QUERY_EXPIRETIME,     /* reserved, like the previous one */
     CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists. Not before FEATURE_TRANSACTIONS */
     CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory, or place is its end, which only keeps it. Not before FEATURE_LARGE_VALUES */
     CACHE_QUERY_RECALL,         /* u32 databases: u8 1, once home_prepare_flush() has ended. Not before FEATURE_DATABASE_TABLES */

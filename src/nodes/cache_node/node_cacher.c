@@ -12,7 +12,6 @@
 #include "lua/scripts.h"
 
 #include "communication/resp.h"
-#include "nodes/legacy_handlers.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -189,8 +188,7 @@ static void on_told(void *arg, uint32_t group, slice_t key, bool all)
 
 static void on_write(void *arg, uint32_t group, slice_t key, slice_t op, uint64_t cookie)
 {
-    struct node *n = arg;
-    (op.ptr[0] == CACHER_COMMAND ? line_command_write : n->legacy->write)(n, group, key, op, cookie);
+    line_command_write(arg, group, key, op, cookie);
 }
 
 static void on_moved(void *arg, uint32_t group, slice_t key, enum mesi_state from, enum mesi_state to, const char *bus, const char *why)
@@ -217,7 +215,7 @@ void cache_turn(struct node *n)
     uint32_t rounds = 0;
     memory_sharing_turn(n);
     eviction_send_reports(n);
-    while ((c->legacy != NULL && n->legacy->flush_writes(n)) || c->self[0].len > 0) {
+    while (c->self[0].len > 0) {
         syn_assert(++rounds < SELF_ROUNDS_MAX);
         buf_swap(&c->self[0], &c->self[1]);
         cache_on_peer(n, n->opt.self, buf_slice(&c->self[1]));
@@ -239,10 +237,8 @@ void cache_timers(struct node *n)
 
 uint64_t cache_deadline(const struct node *n)
 {
-    uint64_t at = cacher_deadline(cache_here(n)->cacher), wave = cache_here(n)->legacy != NULL ? n->legacy->writes_deadline(n) : UINT64_MAX;
-    at = wave < at ? wave : at;
-    at = eviction_deadline(n) < at ? eviction_deadline(n) : at;
-    return at;
+    uint64_t lines_ms = cacher_deadline(cache_here(n)->cacher), eviction_ms = eviction_deadline(n);
+    return eviction_ms < lines_ms ? eviction_ms : lines_ms;
 }
 
 void cacher_open(struct node *n)
@@ -252,7 +248,7 @@ void cacher_open(struct node *n)
                                 .bytes_max = o->cache_bytes, .policy = o->cache_s3fifo ? LINES_S3FIFO : LINES_LRU, .lease_ms = o->cache_lease_ms,
                                 .short_lease_ms = o->cache_short_lease_ms,
                                 .flush_ms = o->cache_flush_ms, .first_txn = o->incarnation << TXN_SHIFT};
-    struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run, n->legacy != NULL ? n->legacy->line_ops : NULL};
+    struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run, NULL};
     cache_out_init(&cache_here(n)->out);
     cache_here(n)->is_bft = consensus_is_bft(o->protocol);
     cache_here(n)->lacks_copies = cache_here(n)->is_bft || o->is_gateway;
@@ -267,9 +263,6 @@ void cacher_close(struct node *n)
     replaced_values_fini(n);
     scripts_free(cache_here(n)->scripts);
     cache_out_fini(&cache_here(n)->out);
-    if (cache_here(n)->legacy != NULL) {
-        n->legacy->free_writes(n);
-    }
     buf_fini(&cache_here(n)->self[0]);
     buf_fini(&cache_here(n)->self[1]);
     for (uint32_t i = 0; i < NODE_PEERS_MAX; i++) {

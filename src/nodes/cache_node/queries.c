@@ -5,7 +5,6 @@
 #include "nodes/cache_node/machine/cache_large.h"
 
 #include "communication/resp.h"
-#include "nodes/legacy_handlers.h"
 #include "nodes/service_calls.h"
 #include "utils/database.h"
 
@@ -104,11 +103,10 @@ bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, sli
     uint8_t asked = reader_u8(&r);
     bool is_old_listing = (asked == CACHE_QUERY_SCAN || asked == CACHE_QUERY_COUNT) && !cache_query_is_engine_listing(query);
     buf_put_u8(reply, is_old_listing && cluster_uses_engine(n) ? CACHE_REPLY_UPGRADED : CACHE_REPLY_DONE);
-    switch (asked != CACHE_QUERY_EXPIRETIME || n->legacy != NULL ? asked : 0) {
+    switch (asked) {
     case CACHE_QUERY_VOUCH: cache_vouched(n, g, query); return false;
     case CACHE_QUERY_SCAN: answer_scan(g, now, &r, reply); return true;
     case CACHE_QUERY_STATE: answer_state(g, now, &r, reply); return true;
-    case CACHE_QUERY_EXPIRETIME: n->legacy->answer_expiretime(n, g, now, &r, reply); return true;
     case CACHE_QUERY_WATCH: answer_watch(g, now, &r, reply); return true;
     case CACHE_QUERY_PART: answer_part(n, g, &r, reply); return true;
     case CACHE_QUERY_RECALL: return true;

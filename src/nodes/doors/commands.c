@@ -15,7 +15,6 @@
 #include "nodes/doors/sentinel/sentinel_port.h"
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/doors/connections/strict_redis.h"
-#include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"
 
 #include <stdarg.h>
@@ -102,30 +101,11 @@ void commands_choose(const struct node *n, struct doors *d)
         const struct command **row = &d->table[place_of(d, slice_str(cmd->name))];
         *row = *row == NULL && !command_is_shared(n, cmd) ? NULL : cmd;
     }
-    if (d->use_engine || n->legacy == NULL) {
-        return;
-    }
-    if (d->legacy_rows == NULL) {
-        d->legacy_rows = xcalloc(command_count(), sizeof *d->legacy_rows);
-    }
-    struct command *copy = d->legacy_rows;
-    for (const struct legacy_row *const *file = n->legacy->commands; *file != NULL; file++) {
-        for (const struct legacy_row *old = *file; old->name != NULL; old++) {
-            const struct command **row = &d->table[place_of(d, slice_str(old->name))];
-            if (*row != NULL) {
-                *copy = (struct command){old->name, old->arity, old->flags, old->fn, (*row)->group,
-                                         .first_key = (*row)->first_key, .last_key = (*row)->last_key,
-                                         .key_step = (*row)->key_step, .names = {(*row)->names[0], (*row)->names[1]}};
-                *row = copy++;
-            }
-        }
-    }
 }
 
 void commands_fini(struct doors *d)
 {
     free(d->table);
-    free(d->legacy_rows);
     command_stats_close(d);
 }
 

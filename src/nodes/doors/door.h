@@ -65,7 +65,6 @@ struct doors {
     void *priv[SERVICE_IDS];   /* what each service keeps of clients (service_api.h), by its id */
     const struct command **table; /* open addressing by hash of the lower-case name */
     uint32_t table_mask;
-    struct command *legacy_rows;  /* owned; kept after the upgrade, because waiting calls point to them */
     bool use_engine;                           /* false while the table has the rows of legacy/ (commands_choose) */
     struct command_stats *stats; /* command_stats.h */
     struct { char word[32]; uint64_t count; } errors[256]; /* answered, by their first word, which scripts may invent */

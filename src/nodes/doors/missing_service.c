@@ -80,7 +80,7 @@ bool command_refuse_missing_service(struct call *c)
 
 static bool lacks_handlers(const struct node *n)
 {
-    return n->legacy == NULL && n->cluster_version < FEATURE_STREAM_CURSORS;
+    return n->cluster_version < FEATURE_STREAM_CURSORS;
 }
 
 bool api_awaits_upgrade(const struct node *n, const struct service_api *k)

@@ -29,7 +29,6 @@
 #include "nodes/keyspace/survey/key_survey.h"
 #include "nodes/keyspace/survey/survey_views.h"
 #include "nodes/legacy/replay/transactions.h"
-#include "nodes/legacy_handlers.h"
 #include "nodes/service_calls.h"
 #include "utils/mutant.h"
 
@@ -212,8 +211,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     uint64_t work;
     (void)kind;
     if (rd->query.ptr[0] == SERVICE_OLD_TRANSACTION) {
-        bool known = n->legacy != NULL && n->legacy->long_reply_query(n, batch_operation(buf_slice(&rd->query)), reply);
-        return known ? QUERY_DONE : QUERY_UNKNOWN;
+        return QUERY_UNKNOWN;
     }
     struct request_id waiter;
     bool client_gone;
@@ -252,11 +250,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     buf_put_u64(reply, g->applied);
     buf_put_u32(reply, 0);
     size_t start = reply->len;
-    const struct long_reply *newest_long_reply = engine_node(n)->long_replies;
     execute_batch(x, &b, reply, &work);
-    if (x->saw_expiry && engine_node(n)->long_replies != newest_long_reply) {
-        n->legacy->long_replies_drop_after(n, newest_long_reply); /* Their placeholders are discarded with the reply. */
-    }
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
     buf_append_slice(reply, buf_slice(&run.report.script_calls));
     costly_add_work(n, work + reply->len / 4);
@@ -341,9 +335,6 @@ static void cron(struct node *n, struct node_group *g)
     key_survey_cron(n);
     if (n->views.watched == 0) {
         jobs_view_free(n);
-    }
-    if (engine_node(n)->long_replies != NULL) {
-        n->legacy->long_replies_expire(n);
     }
 }
 

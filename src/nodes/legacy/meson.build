@@ -50,11 +50,3 @@ legacy_replay_files = {
     'replay/topics_keys.c',
   ),
 }
-
-no_handlers_files = files('no_handlers.c')
-legacy_handlers_files = no_handlers_files
-if fs.exists('handlers/meson.build')
-  subdir('handlers')
-endif
-legacy_handlers_lib = static_library('legacy_handlers', legacy_handlers_files, include_directories : src_inc,
-  override_options : cold_code_options)

@@ -113,12 +113,10 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
  *   DEAD       u32 n, each: DEAD_ROW, then a message. With by_id (FEATURE_DEAD_LETTER_ORDER), they are in the order of death,
  *              from the place `first` (queue_sm_next_death) up to the time last.ms, and a message's id is its place
  *   SEEK       u64 offset
- *   PENDING    u32 n PENDING_ROWs    CONSUMERS  u32 n CONSUMER_ROWs    RESOLVE  u32 n, u64 offsets (UINT64_MAX: no such id)
+ *   PENDING    u32 n PENDING_ROWs    CONSUMERS  u32 n CONSUMER_ROWs
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
- *   KEY, KEYS, KEY_COUNT, EXPIRY  see legacy/handlers/stream_queries.h
  *   STATES, SCAN  see machine/queue_states.h. SCAN has its offset and its state in `first`, and its `records` in last.ms
  *   SLOTS      a struct slot_report (machine/queue_limits.h) of the consumer group `name`
- *   HELD       u8 1 when all of these deliveries are still in flight
  *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
  *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/replay/stream_adoption.c */
 /* What follows TOPIC_UNKNOWN in the reply to QQ_STREAM. NAME_OF_COLLECTION needs FEATURE_REDIS_7_4. */

@@ -9,7 +9,6 @@
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/message_reply.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
@@ -375,7 +374,6 @@ bool reply_step_query(struct node_group *g, struct message_reply *f)
     case QQ_RANGE: return step_range(g, f, &p);
     case QQ_DEAD: return step_dead(g, f);
     case QQ_SEEK: return step_seek(g, f);
-    case QQ_RESOLVE: return queue_machine(g)->n->legacy->resolve_ids(g, &f->query, p.end, &f->out, f->count_at);
     case QQ_FETCH: return step_fetch(g, f);
     default: SYN_UNREACHABLE();
     }

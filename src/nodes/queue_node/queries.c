@@ -1,8 +1,7 @@
 /* Queries of the queue, answered by a group's leader after a confirmed read: how they travel, and those that need no message.
  *
- * What reads messages (RANGE, DEAD, SEEK, RESOLVE) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
+ * What reads messages (RANGE, DEAD, SEEK, FETCH) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
@@ -272,25 +271,6 @@ static bool stream_members_query(struct node_group *g, const struct queue_query 
     return true;
 }
 
-static void see_delivery(void *arg, const struct pending_info *p)
-{
-    *(uint64_t *)arg = p->delivery;
-}
-
-static void held_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
-{
-    struct reader r = reader_of(q->ids);
-    bool all = true;
-    for (uint32_t i = 0; i < q->count && all; i++) {
-        uint32_t partition = reader_u32(&r);
-        uint64_t offset = reader_u64(&r), delivery = 0;
-        queue_sm_pending_one(queue_machine(g)->sm, q->topic, partition, q->name, now, offset, see_delivery, &delivery);
-        all = delivery == reader_u64(&r) && delivery != 0 && !queue_sm_is_paused(queue_machine(g)->sm, q->topic, partition, q->name);
-    }
-    buf_put_u8(reply, QUEUE_DONE);
-    buf_put_u8(reply, all);
-}
-
 static void states_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
 {
     struct state_query of = {.sm = queue_machine(g)->sm, .topic = q->topic, .now_log_ms = now, .group = q->name, .with_details = q->with_details};
@@ -322,14 +302,9 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_INFO:
     case QQ_PENDING:
     case QQ_CONSUMERS: partition_query(g, q, now, reply); return true;
-    case QQ_KEY:
-    case QQ_KEYS:
-    case QQ_KEY_COUNT:
-    case QQ_EXPIRY: n->legacy->keys_query(n, g, q, now, reply); return true;
     case QQ_STATES:
     case QQ_SCAN: states_query(g, q, now, reply); return true;
     case QQ_SLOTS: queue_sm_report_slots(queue_machine(g)->sm, q->topic, q->name, reply); return true;
-    case QQ_HELD: held_query(g, q, now, reply); return true;
     case QQ_STREAM: stream_query(g, q->name, reply); return true;
     case QQ_STREAMS: streams_query(g, q, reply); return true;
     case QQ_ADOPTION: directory_streams_query(n, g, q, reply); return true;

@@ -322,21 +322,12 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
     }
 }
 
-static bool needs_legacy_handlers(const struct queue_query *q)
-{
-    return q->kind == QQ_KEY || q->kind == QQ_KEYS || q->kind == QQ_KEY_COUNT || q->kind == QQ_EXPIRY ||
-           q->kind == QQ_RESOLVE;
-}
-
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind)
 {
     struct queue_query q;
     (void)kind;
     if (!queue_query_decode(slice_of(rd->query.ptr + 1, rd->query.len - 1), &q)) {
-        return QUERY_UNKNOWN;
-    }
-    if (n->legacy == NULL && needs_legacy_handlers(&q)) {
         return QUERY_UNKNOWN;
     }
     if (!queue_query_execute(n, g, &q, reply)) {

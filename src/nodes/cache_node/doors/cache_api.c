@@ -7,7 +7,6 @@
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/keyspace/routing/http_read.h"
-#include "nodes/legacy_handlers.h"
 
 #include <stdlib.h>
 
@@ -28,9 +27,6 @@ static void close_doors(struct node *n)
     }
     buf_fini(&cache_doors(n)->written_keys);
     large_upload_free(cache_doors(n));
-    if (cache_doors(n)->legacy != NULL) {
-        n->legacy->free_commands(cache_doors(n));
-    }
     cache_doors_free(cache_doors(n));
 }
 
@@ -74,17 +70,6 @@ static void read_ahead(struct node *n, struct ahead_command *commands, uint32_t 
     }
 }
 
-static void turn(struct node *n)
-{
-    if (cache_doors(n)->legacy != NULL) {
-        n->legacy->send_scripts(n);
-    }
-    cache_many_turn(n);
-    if (cache_doors(n)->legacy != NULL) {
-        n->legacy->resume(n);
-    }
-}
-
 static void flush(struct node *n)
 {
     back_pressure_turn(n);
@@ -95,8 +80,7 @@ static void flush(struct node *n)
 
 static bool has_pending_work(const struct node *n)
 {
-    return pubsub_has_pending_work(n) || cache_many_can_resume(n) ||
-           (cache_doors(n)->legacy != NULL && n->legacy->can_resume(n)) || cache_doors(n)->redirected_repeats.len > 0 ||
+    return pubsub_has_pending_work(n) || cache_many_can_resume(n) || cache_doors(n)->redirected_repeats.len > 0 ||
            track_has_new_held_reply(n);
 }
 
@@ -131,5 +115,5 @@ const struct service_api cache_api = {
     .flush = flush,
     .read_ahead = read_ahead,
     .long_args = &large_upload_ops,
-    .turn = turn,
+    .turn = cache_many_turn,
 };

@@ -9,7 +9,6 @@
 #include "nodes/replicated/reply_helpers.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/routing/line_command.h"
-#include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -38,7 +37,6 @@ void cache_doors_free(struct cache_doors *d)
     parked_calls_free(&d->bcast_waits);
     for (uint32_t i = 0; i < d->cap_asks; i++) {
         free(d->asks[i].used ? d->asks[i].key : NULL);
-        free(d->asks[i].used ? d->asks[i].args : NULL);
     }
     free(d->feed);
     map_fini(&d->tracked);
@@ -191,11 +189,7 @@ void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t ke
     list_push_back(&d->waiting, &a->link);
     a->began_ms = n->now_ms;
     cache_ask_set_work(n, a, 1);
-    if (op.ptr[0] == CACHER_COMMAND) {
-        cacher_op_at(cache_here(n)->cacher, cacher_place(cache_here(n)->cacher, group, key), key, op, CACHE_READS, cookie);
-    } else {
-        n->legacy->read_again(n, group, key, op, cookie);
-    }
+    cacher_op_at(cache_here(n)->cacher, cacher_place(cache_here(n)->cacher, group, key), key, op, CACHE_READS, cookie);
 }
 
 void cache_ask_forget(struct node *n, uint64_t cookie)
@@ -203,9 +197,7 @@ void cache_ask_forget(struct node *n, uint64_t cookie)
     struct cache_ask *a = cache_ask_find(cache_doors(n), cookie);
     syn_assert(a != NULL);
     free(a->key);
-    free(a->args);
     a->key = NULL;
-    a->args = NULL;
     ask_free(n, (uint32_t)cookie);
 }
 
@@ -236,8 +228,6 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
     }
     if (a.right != NULL) {
         right_read(n, a.right, whole_answer(resp, &error));
-    } else if ((d->legacy != NULL || a.args != NULL) && n->legacy->takes_reply(n, &a, cookie, resp)) {
-        ; /* what is tracked is that there is no string */
     } else if (a.join != NULL) {
         gather_answer(n, &a.join->g, a.part, takes_parts(n, a.join) ? resp : whole_answer(resp, &error));
     } else {
@@ -268,11 +258,7 @@ void cache_ask_drop_key(struct cache_ask *a)
 
 void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cache_join *join, uint32_t part)
 {
-    if (c->n->doors->use_engine) {
-        engine_submit(c, &(struct engine_call){.cmd = engine_find_command(c->n, argv[0]), .argv = argv, .argc = argc, .db = c->conn->db, .of_worker = access_is_worker(c->conn), .join = join, .part = part});
-    } else {
-        c->n->legacy->submit(c, argv, argc, join, part);
-    }
+    engine_submit(c, &(struct engine_call){.cmd = engine_find_command(c->n, argv[0]), .argv = argv, .argc = argc, .db = c->conn->db, .of_worker = access_is_worker(c->conn), .join = join, .part = part});
 }
 
 /* For this node itself: who is told of it is in `who`. */
@@ -285,7 +271,7 @@ static void run_inside(struct node *n, const char *command, slice_t key, const s
     if (who->since != 0) {
         cache_ask_keep_key(&d->asks[(uint32_t)cookie], key);
     }
-    (n->doors->use_engine ? engine_read : n->legacy->read)(n, command, key, cookie);
+    engine_read(n, command, key, cookie);
 }
 
 void cache_read(struct node *n, slice_t key, struct right_wait *w)

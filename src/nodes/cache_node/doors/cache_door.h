@@ -48,9 +48,7 @@ struct cache_ask {
     struct audit *audit;        /* of a CMD_AUDITED command, else NULL */
     struct cache_join *join;
     struct right_wait *right;   /* who is told instead (fill_right.c); NULL: nobody */
-    struct key_ask *renamed;    /* the same (legacy/handlers/other_keys.c) */
     uint32_t part;
-    struct key_args *args;    /* of a command for keys of any type (legacy/handlers/other_keys.c), else NULL; owned */
     uint64_t since;             /* it has no reply place: its key was read before, when the group had applied this entry (track_txn.c); 0: it has */
     uint8_t *key;               /* of a read that is tracked, else NULL; owned */
     uint32_t key_len;
@@ -122,7 +120,6 @@ struct cache_doors {
     bool told;                  /* this turn has pushes for clients that keep copies */
     struct script_table scripts; /* this node's own (local_script_add) */
     struct snap_writer no_snapshots;
-    struct legacy_doors *legacy;
     uint64_t next_txn;
 };
 static inline struct cache_doors *cache_doors(const struct node *n) { return n->doors->priv[SERVICE_CACHE]; }
@@ -177,7 +174,6 @@ struct cache_conn {
     struct bcast_prefix *indexed; /* owned: n_indexed entries of cache_doors.bcast_by_prefix */
     uint32_t n_indexed;
     struct list of_bcast;       /* cache_doors.bcast */
-    struct script_run *scripts; /* that leave at the end of this turn, while conn.batching is set */
 };
 static inline struct cache_conn *cache_conn(const struct conn *c) { return c->priv[SERVICE_CACHE]; }
 

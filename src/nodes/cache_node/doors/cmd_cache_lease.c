@@ -6,8 +6,6 @@
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/commands/service_commands.h"
 #include "nodes/keyspace/routing/route_command.h"
-
-#include "nodes/legacy_handlers.h"
 #include "utils/limits.h"
 #include "utils/number.h"
 
@@ -18,10 +16,6 @@ static bool right_words(struct call *c, struct right_words *o)
     const struct { const char *word; uint64_t *to, min, max; } words[] = {
         {"WAIT", &o->wait_ms, 0, LIMIT_WAIT_MS_MAX}, {"STALE", &o->stale_ms, 0, LIMIT_TTL_MS}, {"FILL", &o->fill_ms, 1, CACHE_FILL_MS_MAX}, {"ABANDON", &o->token, 0, UINT64_MAX}};
     o->renew = c->argc == 6 && slice_ieq(c->argv[2], "RENEW") && slice_ieq(c->argv[4], "FILL");
-    if (o->renew && c->n->cluster_version < FEATURE_FILL_RENEWAL) { /* Clients would retry LOADING, and earlier releases reply ERR. */
-        call_error(c, "ERR", "RENEW needs version %d of the cluster: upgrade every node and send CLUSTER.UPGRADE", FEATURE_FILL_RENEWAL);
-        return false;
-    }
     if (o->renew && !arg_u64(c, c->argv[3], "RENEW", 0, UINT64_MAX, &o->token)) {
         return false;
     }
@@ -44,10 +38,6 @@ static bool right_words(struct call *c, struct right_words *o)
 
 void right_abandon(struct node *n, slice_t key, uint64_t token)
 {
-    if (!n->doors->use_engine) {
-        n->legacy->abandon_fill(n, key, token);
-        return;
-    }
     struct buf number = {0}, step = {0};
     number_append(&number, token);
     const slice_t argv[] = {SLICE_LIT("CACHE.LEASE"), key, SLICE_LIT("ABANDON"), buf_slice(&number)};
@@ -82,9 +72,7 @@ static void handle_cache_lease(struct call *c)
     if (!cache_key_ok(c, c->argv[1]) || !right_words(c, &o)) {
         return;
     }
-    if (o.abandon && !c->n->doors->use_engine) {
-        c->n->legacy->submit_abandon(c, o.token);
-    } else if ((o.abandon || o.renew) && call_alone(c)) {
+    if ((o.abandon || o.renew) && call_alone(c)) {
         engine_handle(c);
     } else if (!o.abandon && !o.renew && !answered_here(c, c->argv[1])) {
         right_join(c, &o);

@@ -238,8 +238,7 @@ static bool decide(struct call *c, bool current)
 
 static bool version_admits_all(const struct node *n)
 {
-    return n->cluster_version >= FEATURE_LONG_COMMANDS ||
-           (n->cluster_version >= FEATURE_DATABASES && n->legacy != NULL);
+    return n->cluster_version >= FEATURE_LONG_COMMANDS;
 }
 
 /* Returns true for the commands with which an operator resolves an edited ACL_FILE. */

@@ -75,7 +75,6 @@ struct engine_node {
     struct script_rules script_rules; /* the newest that group 0 has replied with */
     struct sent_scripts sent_scripts;
     uint64_t skipped_stream_lookups; /* for scripts, because the group was down; the simulator reads this */
-    struct long_reply *long_replies; /* newest first; only in cluster version 8 (legacy_handlers.h) */
     struct poll_record *polls;       /* owned; NULL until a gateway needs them (poll_history.c) */
     /* The state of blocking pops and of pub/sub. The pointers are NULL until the service is opened. */
     struct blocked_clients *blocked;

@@ -4,7 +4,6 @@
 #include "nodes/keyspace/eviction/key_usage.h"
 #include "nodes/keyspace/host/ceiling_votes.h"
 #include "nodes/keyspace/host/node_execution.h"
-#include "nodes/legacy_handlers.h"
 #include "nodes/service_calls.h"
 
 uint64_t hints_random(const struct local_hints *h)
@@ -51,17 +50,4 @@ uint32_t hints_frequency(const struct local_hints *h, slice_t key)
 enum eviction_policy hints_policy(const struct local_hints *h, uint32_t database)
 {
     return eviction_policy_of(h->n, database);
-}
-
-bool hints_long_replies_are_full(const struct local_hints *h)
-{
-    return h->n->legacy != NULL && !h->n->legacy->long_replies_have_room(h->n);
-}
-
-bool hints_keep_long_reply(const struct local_hints *h, struct buf *out, size_t start)
-{
-    if (h->n->legacy != NULL) {
-        h->n->legacy->long_reply_keep(h->n, out, start);
-    }
-    return h->n->legacy != NULL;
 }

@@ -15,7 +15,6 @@
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/split_script.h"
 #include "nodes/keyspace/routing/stream_fetch.h"
-#include "nodes/legacy_handlers.h"
 #include "nodes/keyspace/routing/poll_history.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -304,19 +303,6 @@ void client_queue_finish(struct node *n, struct pending_unit *u, const struct un
     finish_unit(u);
 }
 
-/* Fetches what the placeholders in a result stand for: stream entries, or a long reply of cluster version 8. */
-static void fetch_rest(struct node *n, const struct incomplete_unit *unit, const struct unit_result *result)
-{
-    struct reader body = reader_of(result->body);
-    struct resp_value v;
-    if (n->legacy != NULL && unit->reads_only && resp_next(&body, &v) && v.type == RT_VERBATIM &&
-        v.str.len == LONG_REPLY_PLACEHOLDER_BYTES && v.str.ptr[0] == LONG_REPLY_PLACEHOLDER_KIND) {
-        n->legacy->long_reply_fetch(n, unit, v.str, result->keys_read);
-    } else {
-        stream_fetch_begin(n, unit, result);
-    }
-}
-
 /* Handles the result of one unit. `grant` says whether the leader has made this node the owner of a UNIT_LINE's key. */
 static void complete_unit(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index,
                           const struct line_grant *grant)
@@ -328,7 +314,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
     if (result->status == UNIT_NEEDS_ENTRIES && !(unit.flags & (UNIT_LINE | UNIT_TRANSACTION))) {
         struct incomplete_unit of = {u, u->route.group, index, unit.flags & UNIT_RESP3 ? 3 : 2, u->route.reads_only};
         list_push_back(&q->fetching, &u->item.link);
-        fetch_rest(n, &of, result);
+        stream_fetch_begin(n, &of, result);
         return;
     }
     if (unit.flags & UNIT_LINE && result->before != result->version) {

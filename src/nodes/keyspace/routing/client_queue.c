@@ -5,7 +5,6 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/routing/predictions.h"
-#include "nodes/legacy_handlers.h"
 #include "nodes/keyspace/routing/poll_history.h"
 #include "utils/alloc.h"
 
@@ -588,9 +587,6 @@ void client_queues_close(struct node *n)
         buf_fini(&engine_group(n, group)->proposed_uploads);
     }
     free_units(&e->spare_units);
-    if (e->long_replies != NULL) {
-        n->legacy->long_replies_drop_after(n, NULL);
-    }
     buf_fini(&e->keys);
     buf_fini(&e->steps);
     buf_fini(&e->line_op);

@@ -1,4 +1,4 @@
-/* What the handlers of XREAD and XREADGROUP share with each other and with those in legacy/handlers/streams/. */
+/* What the handlers of XREAD and XREADGROUP share with each other. */
 #ifndef SYN_NODES_DOORS_CMD_STREAM_H
 #define SYN_NODES_DOORS_CMD_STREAM_H
 

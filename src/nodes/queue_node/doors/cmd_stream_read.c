@@ -6,7 +6,6 @@
 #include "nodes/doors/connections/overload.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/replicated/commands/handlers.h"
-#include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -116,11 +115,7 @@ void handle_xread(struct call *c)
             return;
         }
     }
-    if (c->n->cluster_version >= FEATURE_STREAM_CURSORS) {
-        xread_begin(c, &o, c->handed_back != NULL ? buf_slice(c->handed_back) : SLICE_NONE);
-    } else {
-        c->n->legacy->find_cursors(c, &o);
-    }
+    xread_begin(c, &o, c->handed_back != NULL ? buf_slice(c->handed_back) : SLICE_NONE);
 }
 
 void handle_xreadgroup(struct call *c)
@@ -159,7 +154,7 @@ void handle_xreadgroup(struct call *c)
         multi_read_begin(c, &o);
         return;
     }
-    if (!fresh && c->n->doors->use_engine) {
+    if (!fresh) {
         engine_handle(c);
         return;
     }
@@ -170,10 +165,6 @@ void handle_xreadgroup(struct call *c)
             call_error(c, "NOGROUP", "No such key '%.*s' or consumer group '%.*s' in XREADGROUP with GROUP option", (int)key.len,
                        (const char *)key.ptr, (int)o.group.len, (const char *)o.group.ptr);
         }
-        return;
-    }
-    if (!fresh) {
-        c->n->legacy->read_history(c, t, &o, after);
         return;
     }
     if (!t->config.stream && !(arg_name(c, o.group, "the group", LIMIT_CONSUMER_BYTES) && arg_name(c, o.consumer, "the consumer", LIMIT_CONSUMER_BYTES))) {

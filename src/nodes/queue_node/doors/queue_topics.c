@@ -5,7 +5,6 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/transactions/multi.h"
-#include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -310,12 +309,7 @@ void topic_send_create(struct node *n, struct topic_ref *t, bool stream)
 static void done_row(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
-    bool looked = r->arg2 == 0, unknown = a.kind == REPLY_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_UNKNOWN;
-    if (t->state == TOPIC_ASKED && looked && unknown && n->cluster_version >= FEATURE_STREAM_KEYS && !t->no_stream && n->legacy != NULL) {
-        n->legacy->ask_for_name(n, t, false);
-        topic_release(queue_doors(n), t);
-        return;
-    }
+    bool unknown = a.kind == REPLY_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_UNKNOWN;
     if (t->state == TOPIC_ASKED) { /* else it was learned meanwhile, by a call that looked for itself */
         take_asked_row(n, t, r, a);
         if (unknown && t->no_stream && t->is_string) {
@@ -426,8 +420,7 @@ void topic_refresh(struct node *n, struct topic_ref *t)
     request_submit(n, topic_row_request(n, t, done_refresh));
 }
 
-/* together: a transaction may delete the string that has the name now. */
-static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool together)
+static void ask(struct node *n, struct topic_ref *t, enum topic_want want)
 {
     t->state = TOPIC_ASKED;
     t->asked_ms = n->now_ms;
@@ -444,17 +437,13 @@ static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool 
         request_submit(n, topic_row_request(n, t, done_row));
         return;
     }
-    if (want == WANT_OR_CREATE_STREAM && !together && n->cluster_version >= FEATURE_STREAM_KEYS) {
-        n->legacy->ask_for_name(n, t, true);
-    } else {
-        topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
-    }
+    topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
 }
 
 void topic_ask(struct node *n, struct topic_ref *t, enum topic_want want)
 {
     if (t->state != TOPIC_ASKED) {
-        ask(n, t, want, false);
+        ask(n, t, want);
     }
 }
 
@@ -510,7 +499,7 @@ static struct topic_ref *topic_in_transaction(struct call *c, struct topic_ref *
     buf_append(&queue_conn(c->conn)->txn_topics, &t, sizeof t);
     conn_resume_with(c, t);
     if (t->state != TOPIC_ASKED) {
-        ask(c->n, t, want, c->transaction != NULL);
+        ask(c->n, t, want);
     }
     return NULL;
 }
@@ -530,7 +519,7 @@ bool call_topic_prefetch(struct call *c, slice_t name)
     topic_hold(t);
     buf_append(&queue_conn(c->conn)->txn_topics, &t, sizeof t);
     if (t->state != TOPIC_ASKED) {
-        ask(c->n, t, WANT_IF_THERE, false);
+        ask(c->n, t, WANT_IF_THERE);
     }
     return true;
 }
@@ -567,7 +556,7 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
     }
     call_defer(c, t);
     if (t->state != TOPIC_ASKED) {
-        ask(c->n, t, want, c->transaction != NULL);
+        ask(c->n, t, want);
     }
     return NULL;
 }

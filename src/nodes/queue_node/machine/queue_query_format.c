@@ -1,7 +1,7 @@
 /* Implements queue_query_format.h. */
 #include "nodes/queue_node/machine/queue_query_format.h"
 
-enum { HELD_BYTES = 20, MESSAGE_NAME_BYTES = 12 };
+enum { MESSAGE_NAME_BYTES = 12 };
 
 void queue_query_encode(struct buf *out, const struct queue_query *q)
 {
@@ -36,11 +36,9 @@ bool queue_query_decode(slice_t bytes, struct queue_query *q)
     q->count = reader_u32(&r);
     q->wait_ms = reader_u32(&r);
     q->ids = reader_bytes(&r);
-    size_t each = q->kind == QQ_RESOLVE  ? 16
-                  : q->kind == QQ_FETCH  ? 8
-                  : q->kind == QQ_HELD   ? HELD_BYTES
-                  : q->kind == QQ_STATES ? MESSAGE_NAME_BYTES
-                                         : 0;
+    size_t each = q->kind == QQ_FETCH ? 8 : q->kind == QQ_STATES ? MESSAGE_NAME_BYTES : 0;
     bool ids_ok = each == 0 || q->ids.len == (size_t)q->count * each;
-    return reader_done(&r) && q->kind >= QQ_TOPIC && q->kind < QQ_MAX && ids_ok;
+    bool is_known = (q->kind >= QQ_TOPIC && q->kind <= QQ_CONSUMERS) || q->kind == QQ_FETCH ||
+                    (q->kind >= QQ_STREAM && q->kind < QQ_MAX);
+    return reader_done(&r) && is_known && ids_ok;
 }

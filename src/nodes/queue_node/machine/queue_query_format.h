@@ -11,11 +11,9 @@ enum { FILL_BYTES_MAX = 2 * 1024 * 1024 };
 /* clang-format off */
 enum queue_query_kind {
     QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK,
-    QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
-    QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
-    QQ_HELD,                                  /* from cluster version 6 on; only older releases send it */
-    QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
-    QQ_STATES, QQ_SCAN, QQ_SLOTS,             /* from FEATURE_JOBS on */
+    QQ_PENDING, QQ_CONSUMERS,
+    QQ_FETCH = 12, /* The numbers that are skipped here and below belonged to earlier releases. */
+    QQ_STREAM = 18, QQ_STREAMS, QQ_ADOPTION, QQ_STATES, QQ_SCAN, QQ_SLOTS,
     QQ_MAX
 };
 /* clang-format on */

@@ -149,8 +149,7 @@ static void charge_unit(struct execution *x, struct batch_budget *budget, enum u
 {
     const struct unit_state *u = &x->current;
     /* The client's later writes could delete the entries that its node has yet to fetch. */
-    budget->client_waits =
-        status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && in_entry(x)) || u->has_long_reply;
+    budget->client_waits = status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && in_entry(x));
     x->is_unfinished |= budget->client_waits || result_bytes >= LARGE_RESULT_BYTES;
     uint64_t taken = u->work_left < budget->unit_work ? (uint64_t)(budget->unit_work - u->work_left) : 0;
     budget->work += taken > u->refunded_work ? taken - u->refunded_work : 0;

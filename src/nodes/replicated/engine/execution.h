@@ -65,7 +65,6 @@ struct unit_state {
     bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
     bool handed_back;        /* see UNIT_HANDED_BACK */
     bool is_pipelined;       /* the batch has other units of the same client */
-    bool has_long_reply;     /* see legacy/handlers/long_reply.h */
     bool large_stored;       /* the command's large argument became the value of a key */
     bool placed;             /* its script has used the data of this group (script_placement.h) */
     bool called_write;       /* its script has called a write other than a generic one, such as PUBLISH */

@@ -29,12 +29,4 @@ uint32_t hints_idle_seconds(const struct local_hints *h, slice_t key, bool is_ca
 uint32_t hints_frequency(const struct local_hints *h, slice_t key);
 enum eviction_policy hints_policy(const struct local_hints *h, uint32_t database);
 
-/* In cluster version 8, a node keeps a long reply for its client to fetch. The second function replaces the reply,
- * which begins at `start`, with a placeholder. It returns false if the program cannot do that. */
-bool hints_long_replies_are_full(const struct local_hints *h);
-bool hints_keep_long_reply(const struct local_hints *h, struct buf *out, size_t start);
-
-/* Notes a command that a dry run cannot execute. Returns true if the script may still be admitted, and should go on. */
-bool hints_skip_call(const struct local_hints *h, struct command_context *c);
-
 #endif

@@ -17,11 +17,7 @@ static bool is_transaction(const struct execution *x)
 /* Returns true if the unit is a read that is sent again later if its reply turns out to be long. */
 static bool may_await_room(const struct execution *x)
 {
-    if (in_entry(x) || x->current.unit == NULL) {
-        return false;
-    }
-    return x->env.limits->runs_to_end ? x->requester_is_full
-                                      : !is_transaction(x) && hints_long_replies_are_full(hints_of(x));
+    return !in_entry(x) && x->current.unit != NULL && x->requester_is_full;
 }
 
 static size_t unit_reply_limit(const struct execution *x)
@@ -34,7 +30,7 @@ static size_t unit_reply_limit(const struct execution *x)
     if (limits->runs_to_end) {
         return request_reply_limit(x, x->current.changed ? LIMIT_REPLY_CEILING_BYTES : limits->reply_bytes);
     }
-    return !in_entry(x) && x->current.unit != NULL && !is_transaction(x) ? LONG_REPLY_BYTES_MAX : UNIT_REPLY_BYTES;
+    return UNIT_REPLY_BYTES;
 }
 
 size_t command_reply_limit(const struct command_context *c)
@@ -85,10 +81,6 @@ enum unit_status unit_limit_reply(struct execution *x, enum unit_status status, 
     }
     if (bytes <= request_reply_limit(x, limits->reply_bytes) || (limits->runs_to_end && u->changed)) {
         return status;
-    }
-    if (!limits->runs_to_end && !in_entry(x) && !u->needs_entries && hints_keep_long_reply(hints_of(x), out, start)) {
-        u->has_long_reply = u->needs_entries = true;
-        return UNIT_NEEDS_ENTRIES;
     }
     out->len = start;
     put_reply_limit_error(x, "reply", "", out);
