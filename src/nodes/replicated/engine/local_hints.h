@@ -29,4 +29,7 @@ uint32_t hints_idle_seconds(const struct local_hints *h, slice_t key, bool is_ca
 uint32_t hints_frequency(const struct local_hints *h, slice_t key);
 enum eviction_policy hints_policy(const struct local_hints *h, uint32_t database);
 
+/* Notes a command that a dry run cannot execute. Returns true if the script may still be admitted, and should go on. */
+bool hints_skip_call(const struct local_hints *h, struct command_context *c);
+
 #endif
