@@ -104,7 +104,7 @@ static void node_begin(struct node *n)
         if (g->checkpoints != NULL) {
             checkpoint_publish(g);
         }
-        consensus_set_may_vote(g->consensus, !g->amnesiac && !restored_is_dormant(n));
+        rejoin_update_vote(n, g);
         rejoin_config_seen(n, g);
         group_touch(n, g);
     }
@@ -177,9 +177,14 @@ static void node_timers(struct node *n)
     if (n->now_ms >= n->housekeeping_ms && n->opt.is_gateway) {
         n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
         gateway_duty(n);
+    } else if (n->now_ms >= n->housekeeping_ms && floor_preserves_directory(n)) {
+        n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
+        wall_clock_update(n);
+        floor_duty(n);
     } else if (n->now_ms >= n->housekeeping_ms) {
         n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
         schedule_mark_all(n); /* The duties below may change any group. */
+        floor_duty(n);
         peers_duty(n);
         gateways_duty(n);
         wall_clock_update(n);

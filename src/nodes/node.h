@@ -120,7 +120,7 @@ enum effect_type {
     EF_BACKLOG_READ,   /* group, index = file, offset, value = bytes */
     EF_BACKLOG_KEEP,   /* group, data = u64 numbers: all other files of the group may go but those of its newest durable snapshot */
     EF_DROP,           /* group: store_drop, then EV_DROPPED */
-    EF_CLUSTER_META,          /* index, data, last = sealed: store_cluster_meta_write; then EV_CLUSTER_META_WRITTEN */
+    EF_CLUSTER_META,          /* index, data: store_cluster_meta_write; then EV_CLUSTER_META_WRITTEN */
     EF_TRIM,           /* data = u64 snapshot index of each group, little-endian: store_trim */
     EF_DISCARD,        /* discard(what), on any thread: it may take long. Whoever takes `what` sets it to NULL; effects_clear does it for those who do not */
     EF_WORK,           /* work(what), on any thread: it takes long, and touches nothing but that; then EV_WORKED, then discard(what). Taken as by EF_DISCARD */

@@ -139,9 +139,9 @@ struct store_table {
     enum store_status (*prepare)(struct store *s, bool *low);
     /* Which log index each group no longer needs (its durable snapshot covers it). */
     enum store_status (*trim)(struct store *s, const uint64_t *snapshot_index_per_group);
-    /* What the node knows of its cluster beside the log: at most 120 KiB, replaced as a whole, durable with OK. sealed: older programs (3d04532)
-     * must not start here any more. FULL: nothing has changed; it may be tried again. */
-    enum store_status (*cluster_meta_write)(struct store *s, slice_t known, bool sealed);
+    /* What the node knows of its cluster beside the log: at most 120 KiB, replaced as a whole, durable with OK.
+     * FULL: nothing has changed; it may be tried again. */
+    enum store_status (*cluster_meta_write)(struct store *s, slice_t known);
     /* Removes what there is of the group, and lets go of its entries: a hard state with STORE_ENDED is durable, and nothing was written of it since. */
     enum store_status (*drop)(struct store *s, uint32_t group);
     /* Appends committed entries of a group to run, from `from` on and at most up to `upto`, which is durable; n_entries: how many, at least one.
@@ -212,7 +212,7 @@ static inline enum store_status store_append(struct store *s, slice_t records) {
 static inline enum store_status store_sync(struct store *s) { return s->table->sync(s); }
 static inline enum store_status store_prepare(struct store *s, bool *low) { return s->table->prepare(s, low); }
 static inline enum store_status store_trim(struct store *s, const uint64_t *indexes) { return s->table->trim(s, indexes); }
-static inline enum store_status store_cluster_meta_write(struct store *s, slice_t known, bool sealed) { return s->table->cluster_meta_write(s, known, sealed); }
+static inline enum store_status store_cluster_meta_write(struct store *s, slice_t known) { return s->table->cluster_meta_write(s, known); }
 static inline enum store_status store_drop(struct store *s, uint32_t group) { return s->table->drop(s, group); }
 static inline enum store_status store_log_read(struct store *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run, uint32_t *n_entries)
 {

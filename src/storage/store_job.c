@@ -52,7 +52,7 @@ static enum store_status run(struct store *s, struct store_job *j)
     case JOB_DROP:
         return store_drop(s, j->group);
     case JOB_CLUSTER_META:
-        return store_cluster_meta_write(s, data, j->last);
+        return store_cluster_meta_write(s, data);
     case JOB_TRIM:
     case JOB_HOLD:
     case JOB_BACKLOG_KEEP:

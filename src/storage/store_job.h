@@ -34,9 +34,7 @@ struct store_job {
     /* The number of bytes to read for JOB_READ_RAW, JOB_SNAPSHOT_READ and JOB_BACKLOG_READ. JOB_LOG_READ sets it to the
      * number of entries read. */
     uint32_t max;
-    /* Marks a snapshot's last piece: an input of JOB_SNAPSHOT_WRITE, and an output of JOB_READ_RAW.
-     * For JOB_CLUSTER_META it is the `sealed` argument, which keeps releases with cluster version 1 from opening the
-     * store. */
+    /* Marks a snapshot's last piece: an input of JOB_SNAPSHOT_WRITE, and an output of JOB_READ_RAW. */
     bool last;
     /* The bytes to write; for JOB_TRIM, JOB_HOLD and JOB_BACKLOG_KEEP, an array of little-endian u64. A job that reads
      * replaces them with its result. */

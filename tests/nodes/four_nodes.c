@@ -204,7 +204,7 @@ static void carry_out(struct four *f, int n, struct effect *e)
         }
         break;
     case EF_CLUSTER_META:
-        syn_assert(store_cluster_meta_write(x->store, buf_slice(&e->data), e->last) == STORE_OK);
+        syn_assert(store_cluster_meta_write(x->store, buf_slice(&e->data)) == STORE_OK);
         send_event(f, n, &(struct event){.type = EV_CLUSTER_META_WRITTEN, .index = e->index, .ok = true});
         break;
     case EF_LOGLINE:

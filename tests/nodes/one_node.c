@@ -111,7 +111,7 @@ static void one_effect(struct one_node *o, struct effect *e)
         e->what = NULL;
         break;
     case EF_CLUSTER_META:
-        o->known_refused |= store_cluster_meta_write(o->store, buf_slice(&e->data), false) != STORE_OK;
+        o->known_refused |= store_cluster_meta_write(o->store, buf_slice(&e->data)) != STORE_OK;
         one_event(o, &(struct event){.type = EV_CLUSTER_META_WRITTEN, .index = e->index, .ok = true});
         break;
     case EF_STOP: o->stopped = true; break;

@@ -293,7 +293,7 @@ static void check_metadata(struct backend *h)
     struct store_recovery r;
     assert_int_equal(store_peek(&location, &b), 0);
     struct store *s = open_store(h, NULL);
-    assert_int_equal(store_cluster_meta_write(s, SLICE_LIT("the others"), false), STORE_OK);
+    assert_int_equal(store_cluster_meta_write(s, SLICE_LIT("the others")), STORE_OK);
     assert_int_equal(snapshot_make(s, 0, 5, 1), STORE_OK);
     log_put_hard_state(&b, 0, 3, 2, STORE_ENDED);
     append_sync(s, &b);

@@ -163,9 +163,8 @@ static enum store_status toy_trim(struct store *s, const uint64_t *indexes)
     return STORE_OK;
 }
 
-static enum store_status toy_cluster_meta_write(struct store *s, slice_t cluster_meta, bool sealed)
+static enum store_status toy_cluster_meta_write(struct store *s, slice_t cluster_meta)
 {
-    (void)sealed;
     buf_clear(&of(s)->t->cluster_meta);
     buf_append_slice(&of(s)->t->cluster_meta, cluster_meta);
     return STORE_OK;

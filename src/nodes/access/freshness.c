@@ -102,8 +102,12 @@ static void on_reply(struct node *n, struct request *r, struct reply a)
     }
 }
 
+/* Every command on stored data waits for a confirmation, so withholding it keeps clients out below the floor. */
 static bool group_is_reachable(struct node *n)
 {
+    if (!floor_is_reached(n)) {
+        return false;
+    }
     if (consensus_is_bft(n->opt.protocol)) {
         return n->groups[0].consensus != NULL && members_linked(n) >= members_quorum(n);
     }

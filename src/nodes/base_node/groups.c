@@ -231,12 +231,10 @@ enum propose_result group_propose_versioned(struct node *n, struct node_group *g
     }
     uint64_t time = group_log_now(n, g);
     buf_clear(&n->scratch);
-    if (cluster_version > CLUSTER_VERSION_FIRST) {
-        buf_put_u8(&n->scratch, (uint8_t)cluster_version);
-    }
+    buf_put_u8(&n->scratch, (uint8_t)cluster_version);
     buf_put_u64(&n->scratch, time);
     buf_append_slice(&n->scratch, payload);
-    r = consensus_propose(g->consensus, cluster_version > CLUSTER_VERSION_FIRST ? ENTRY_VERSIONED : ENTRY_NORMAL, buf_slice(&n->scratch), n->now_ms, index);
+    r = consensus_propose(g->consensus, ENTRY_VERSIONED, buf_slice(&n->scratch), n->now_ms, index);
     if (r == PROPOSE_OK) {
         g->ticket_proposed = *index;
         g->last_time = time;
@@ -338,12 +336,12 @@ static void group_notice(struct node *n, struct node_group *g)
         /* The same node leads again. It has stepped down in between, and has forgotten the requests that waited there. */
         route_leader_changed(n, g);
     }
-    if (leads && !g->ready && st.ready && g->applied == st.commit && group_clock_resume(n, g)) {
+    if (leads && !g->ready && st.ready && g->applied == st.commit && group_clock_resume(n, g) && floor_admits_leader(n, g)) {
         g->ready = true;
         services_call(leader_ready, n, g);
         members_tell_of(n, g);
         if (g->id == 0) {
-            n->housekeeping_ms = n->now_ms; /* a new cluster gets its version before its first clients come */
+            n->housekeeping_ms = n->now_ms; /* A new cluster gets its ID before its first clients come. */
         }
     }
 }

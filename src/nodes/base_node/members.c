@@ -15,7 +15,7 @@
 #include "utils/alloc.h"
 #include "utils/mutant.h"
 
-enum { DUTY_EVERY_MS = 200, VERSION_WAIT_MS = 3000 };
+enum { DUTY_EVERY_MS = 200 };
 
 bool node_is_member(const struct node *n, node_id_t id)
 {
@@ -55,7 +55,7 @@ void members_duty(struct node *n, struct node_group *g)
         return;
     }
     g->members_retry_ms = n->now_ms + DUTY_EVERY_MS;
-    if (g->id == 0 && n->cluster_id == 0 && (cluster_version_bootstrap(n, g) || n->now_ms - g->led_since_ms >= VERSION_WAIT_MS)) {
+    if (g->id == 0 && n->cluster_id == 0) {
         name_cluster(n, g);
     }
     if (!MUTANT("F4") && consensus_write_config(g->consensus, n->now_ms)) {
@@ -451,7 +451,7 @@ void members_on_placement(struct node *n, const struct peer_placement *p)
 bool members_may_change(const struct node *n)
 {
     if (n->cluster_id == 0) {
-        return false; /* who begins a cluster settles its version: a newcomer that is not there yet would hold that up */
+        return false; /* A newcomer could not tell this cluster from another yet. */
     }
     bool changed = n->members_version > (n->layout.n_classes > 0 ? 1 : 0); /* 1: as it began (node_types_on_bootstrap) */
     for (uint32_t i = 0; i < n->opt.groups && !changed; i++) {

@@ -46,9 +46,10 @@ static void remember(struct node *n, struct node_group *g)
     n->n_rejoin_writes++;
 }
 
-void rejoin_update_vote(struct node_group *g)
+void rejoin_update_vote(const struct node *n, struct node_group *g)
 {
-    consensus_set_may_vote(g->consensus, !g->amnesiac && g->rejoin_log_seq == 0 && !g->disk_replaced);
+    bool is_dormant = restored_is_dormant(n) || floor_is_dormant(n);
+    consensus_set_may_vote(g->consensus, !is_dormant && !g->amnesiac && g->rejoin_log_seq == 0 && !g->disk_replaced);
 }
 
 /* Only now it may vote and be counted: were its disk still to say that it forgets, a leader could make a voter of it that the next start takes back. */
@@ -59,7 +60,7 @@ void rejoin_persisted(struct node *n)
         if (g->rejoin_log_seq != 0 && g->rejoin_log_seq <= n->log_done) {
             g->rejoin_log_seq = 0;
             n->n_rejoin_writes--;
-            rejoin_update_vote(g);
+            rejoin_update_vote(n, g);
             group_touch(n, g);
         }
     }

@@ -35,7 +35,7 @@ bool group_is_awaited(const struct node *n, const struct node_group *g);
 bool group_is_whole(const struct node *n, const struct node_group *g);
 
 /* Tells consensus whether the replica may vote. Call it when one of the reasons against that has changed. */
-void rejoin_update_vote(struct node_group *g);
+void rejoin_update_vote(const struct node *n, struct node_group *g);
 
 /* Allows each rejoined replica to vote, once the log record of its rejoin is durable. Call it after each completed log
  * write. */

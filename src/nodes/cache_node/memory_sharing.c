@@ -21,6 +21,7 @@
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/memory_policy.h"
+#include "nodes/service_calls.h"
 #include "utils/compare.h"
 
 enum {
@@ -134,7 +135,8 @@ static void note_restored_excess(struct node *n, uint64_t bytes)
 {
     if (bytes > 0 && !n->meta.restored.is_overfull) {
         node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
-                 "the restored keys exceed this node's memory limit. They are kept, but new writes will evict as much "
+                 "the restored or upgraded keys exceed this node's memory limit. They are kept, but new writes will "
+                 "evict as much "
                  "as they add: raise CACHE_MEMORY, or add nodes");
     }
     n->meta.restored.is_overfull = bytes > 0;
@@ -161,6 +163,9 @@ static uint64_t measure_exempt(struct node *n)
         } else if (limit >= s->restored_limit) { /* An operator who lowers the limit asks for eviction. */
             staying += s->restored_bytes;
             staying_now += bytes;
+        }
+        if (!floor_covers_replica(g) || streams_await_adoption(g)) {
+            s->restored_limit = 0; /* Raising the replica makes it count more, so it is measured again. */
         }
     }
     uint64_t kept = min_u64(staying, staying_now) + memory_sharing_directory_bytes(n) + eviction_usage_bytes(n);

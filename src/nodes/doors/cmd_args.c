@@ -38,7 +38,7 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
 /* At cluster version 8, the layouts that have no engine have always refused with NOSERVICE. */
 void engine_refuse_unavailable(struct call *c)
 {
-    bool is_temporary = engine_first_version(c->n) == FEATURE_ENGINE || bootstrap_will_raise_version(c->n);
+    bool is_temporary = engine_first_version(c->n) == FEATURE_ENGINE;
     call_error(c, is_temporary ? "LOADING" : "NOSERVICE", "%s", engine_unavailable_text(c->n));
 }
 

@@ -89,8 +89,6 @@ void http_route(struct http_call *h)
         refuse_unserved(h, unserved);
     } else if (r != NULL && h->n->opt.is_gateway && gateway_refuses_route(r->path)) {
         http_refuse(h, 404, "ERR", NULL, "%s is " NOT_AT_A_GATEWAY, r->path);
-    } else if (r != NULL && api_awaits_upgrade(h->n, of)) {
-        http_refuse(h, 503, "LOADING", NULL, AWAITS_UPGRADE_TEXT);
     } else if (r != NULL && r->name != NULL && (!http_query(h->req, r->name, &h->rest) || h->rest.len == 0)) {
         http_refuse(h, 400, "ERR", NULL, "say which: %s/NAME, or %s?%s=NAME", r->path, r->path, r->name);
     } else if (r != NULL && h->req->long_bytes > 0 && of->long_args == NULL) {

@@ -92,6 +92,9 @@ static const char *outside(const struct node *n)
     if (n->switching.known.phase == SWITCH_COMMITTED) {
         return "this cluster has been switched to a standby";
     }
+    if (floor_problem(n) != NULL) {
+        return floor_problem(n);
+    }
     if (n->bootstrap.waiting || n->bootstrap.sealed_seq != 0) {
         return restored_is_dormant(n) ? "this node waits for all members to be restored and started" : NEWCOMER;
     }
@@ -103,14 +106,14 @@ static uint32_t unready_reasons(struct node *n, bool needs_room, struct buf *b)
 {
     char why[256];
     uint32_t count = 0;
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
+    for (uint32_t i = 0; i < n->opt.groups && floor_problem(n) == NULL; i++) {
         if (group_unready(n, &n->groups[i], why, sizeof why)) {
             buf_append_str(b, count++ > 0 ? "," : "");
             json_put_str(b, why);
         }
     }
     const char *of_node[] = {outside(n),
-                             admission_problem(n),
+                             floor_problem(n) == NULL ? admission_problem(n) : NULL,
                              n->space_low && needs_room ? "the disk is full: writes are refused" : NULL,
                              store_problem(n),
                              n->stopping ? "shutting down" : NULL};

@@ -45,7 +45,7 @@ uint8_t command_service(const char *name)
 
 bool command_is_shared(const struct node *n, const struct command *cmd)
 {
-    return n->cluster_version >= FEATURE_ENGINE_EVERYWHERE && command_needs_no_service(cmd, &n->layout);
+    return command_needs_no_service(cmd, &n->layout);
 }
 
 void missing_service_message(const struct node *n, const struct service *s, struct buf *out)
@@ -62,46 +62,11 @@ bool command_refuse_missing_service(struct call *c)
     const struct service *s = NULL;
     const struct command *cmd = c->n->layout.missing != 0 ? find_row(c->argv[0], &s) : NULL;
     cmd = cmd != NULL && c->n->layout.missing >> s->id & 1 ? cmd : NULL;
-    if (cmd != NULL && command_needs_no_service(cmd, &c->n->layout) && bootstrap_will_raise_version(c->n)) {
-        call_error(c, "LOADING", "the cluster is being created: retry");
-    } else if (cmd != NULL) {
+    if (cmd != NULL) {
         struct buf text = {0};
         missing_service_message(c->n, s, &text);
-        buf_append_str(&text, command_needs_no_service(cmd, &c->n->layout)
-                                  ? ", or upgrade every node and send CLUSTER.UPGRADE"
-                                  : "");
         call_error(c, "NOSERVICE", "%.*s", (int)text.len, (const char *)text.ptr);
         buf_fini(&text);
     }
     return cmd != NULL;
-}
-
-/* --- A program without the handlers of older cluster versions */
-
-static bool lacks_handlers(const struct node *n)
-{
-    return n->cluster_version < FEATURE_STREAM_CURSORS;
-}
-
-bool api_awaits_upgrade(const struct node *n, const struct service_api *k)
-{
-    const struct service *s = lacks_handlers(n) ? service_of(k) : NULL;
-    return s != NULL && s->node_type != NULL;
-}
-
-bool command_awaits_upgrade(const struct node *n, const struct command *cmd)
-{
-    if (!lacks_handlers(n)) {
-        return false;
-    }
-    apis_each (k) {
-        for (const struct command_table *const *file = k->commands; api_awaits_upgrade(n, k) && *file != NULL; file++) {
-            for (uint32_t i = 0; i < (*file)->n; i++) {
-                if (cmd == &(*file)->rows[i]) {
-                    return true;
-                }
-            }
-        }
-    }
-    return strcmp(cmd->name, "EXEC") == 0;
 }

@@ -152,12 +152,4 @@ void missing_service_message(const struct node *n, const struct service *s, stru
 /* Returns true, with a NOSERVICE error in c->reply, if argv[0] is a command of a service that the cluster lacks. */
 bool command_refuse_missing_service(struct call *c);
 
-/* These return true if a service's API, or a command, is refused until the cluster has been upgraded, because the
- * program was built without the handlers of older cluster versions (legacy_handlers.h). */
-bool api_awaits_upgrade(const struct node *n, const struct service_api *k);
-bool command_awaits_upgrade(const struct node *n, const struct command *cmd);
-#define AWAITS_UPGRADE_TEXT                                                                                            \
-    "this build serves clients only from cluster version 9 on: retry if the cluster has just started; otherwise "      \
-    "upgrade every node and send CLUSTER.UPGRADE"
-
 #endif

@@ -81,9 +81,9 @@ static enum store_status trim(struct store *s, const uint64_t *indexes)
 {
     return segments_trim(upkeep_of(s), indexes);
 }
-static enum store_status set_cluster_meta(struct store *s, slice_t cluster_meta, bool sealed)
+static enum store_status set_cluster_meta(struct store *s, slice_t cluster_meta)
 {
-    return upkeep_write_cluster_meta(upkeep_for_write(s, cluster_meta.len), cluster_meta, sealed);
+    return upkeep_write_cluster_meta(upkeep_for_write(s, cluster_meta.len), cluster_meta);
 }
 static enum store_status drop(struct store *s, uint32_t group)
 {

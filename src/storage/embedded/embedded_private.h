@@ -229,7 +229,7 @@ enum store_status segments_prepare(struct upkeep_side *s);
 enum store_status segments_trim(struct upkeep_side *s, const uint64_t *snapshot_index_per_group);
 uint64_t segment_next_bytes(const struct upkeep_side *s);    /* of the one that comes after the current one */
 enum store_status write_floor(struct upkeep_side *s);
-enum store_status upkeep_write_cluster_meta(struct upkeep_side *s, slice_t known, bool sealed);
+enum store_status upkeep_write_cluster_meta(struct upkeep_side *s, slice_t known);
 
 /* log_read.c */
 enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run, uint32_t *n_entries);

@@ -5,7 +5,7 @@
 #include "storage/files.h"
 #include "storage/store.h"
 
-/* 1: 3d04532 may start on the directory, too. 2: it may not, since the cluster was raised (docs/upgrading.md). The bytes are the same. */
+/* Format 2 has the same bytes as format 1, and says that the directory has a KNOWN file. */
 enum { IDENTITY_FORMAT_FIRST = 1, IDENTITY_FORMAT = 2 };
 
 struct identity {

@@ -236,14 +236,14 @@ enum store_status write_floor(struct upkeep_side *s)
     return err == 0 ? STORE_OK : io_error(&s->error, true, "write", "IDENTITY", err);
 }
 
-enum store_status upkeep_write_cluster_meta(struct upkeep_side *s, slice_t known, bool sealed)
+enum store_status upkeep_write_cluster_meta(struct upkeep_side *s, slice_t known)
 {
     if (s->error.failed) {
         return STORE_FAILED;
     }
     int err = cluster_meta_write(&s->files, known);
     enum store_status st = err == 0 ? STORE_OK : io_error(&s->error, true, "write", "KNOWN", err);
-    if (st == STORE_OK && sealed && s->identity.format < IDENTITY_FORMAT) {
+    if (st == STORE_OK && s->identity.format < IDENTITY_FORMAT) {
         uint16_t former = s->identity.format;
         s->identity.format = IDENTITY_FORMAT;
         st = write_floor(s);

@@ -37,7 +37,7 @@
  * message has the cluster's ID in place of the key, and its first log index in place of the set's hash. A restored
  * Raft cluster answers with BOOTSTRAP_DONE, and puts twice its restore_phase in place of that hash, which is odd. */
 enum { BOOTSTRAP_PROPOSE = 1, BOOTSTRAP_DONE = 2, BOOTSTRAP_RESTORED = 3 };
-enum { SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000, EXIT_DATA = 65 };
+enum { SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, EXIT_DATA = 65 };
 
 /* The bit in which the bootstrap keys of nodes with different values of STREAMS_WITH differ. */
 enum { STREAMS_KEY_BIT = 2 };
@@ -148,14 +148,12 @@ static void broadcast_state(struct node *n)
     }
 }
 
-/* The first leader may not hear from all members in time to raise the version, because one of them may restart. They
- * have all just reported what they support, so the cluster starts with that version, which is stored with the sealed
- * set. Under PBFT the version must come from the log. */
+/* All members have just reported what they support, so the cluster starts with that version, which is stored with the
+ * sealed set. Under PBFT the version must come from the log. */
 static void start_at_newest_version(struct node *n)
 {
-    uint32_t version = cluster_version_supported(n);
-    if (version >= FEATURE_ENGINE_EVERYWHERE && !consensus_is_bft(n->opt.protocol)) {
-        cluster_version_raise(n, version);
+    if (!consensus_is_bft(n->opt.protocol)) {
+        cluster_version_raise(n, cluster_version_supported(n));
     }
 }
 
@@ -243,7 +241,7 @@ static void start_restored_groups(struct node *n)
     n->bootstrap.sealed_seq = 0;
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
         if (g->hosted) {
-            rejoin_update_vote(g);
+            rejoin_update_vote(n, g);
             group_touch(n, g);
         }
     }
@@ -276,20 +274,12 @@ void bootstrap_adopt_layout(struct node *n, slice_t settings)
     }
 }
 
-/* Returns true if this node must wait for a reply to its proposal without a time limit. It may be an initial member,
- * and a group never elects a leader if half of its initial replicas are not created. Only release 0.3 does not answer
- * BOOTSTRAP_PROPOSE. While the cluster may consist of such nodes, this one joins as a new node after JOIN_MS. */
-static bool expects_reply(const struct node *n)
-{
-    return (n->layout.n_classes > 0 || n->cluster_version > CLUSTER_VERSION_FIRST) &&
-           !consensus_is_bft(n->opt.protocol);
-}
-
 void bootstrap_start(struct node *n, bool has_state)
 {
     bool sealed = n->meta.n_initial_members > 0 && !n->meta.bootstrapped;
-    bool unanswered = n->meta.n_initial_members == 0 && expects_reply(n);
-    bool needs_reply = n->cluster_id == 0 || unanswered || consensus_is_bft(n->opt.protocol);
+    /* The node may be an initial member, and a group never elects a leader if half of its initial replicas are not
+     * created. It therefore waits for a reply to its proposal without a time limit. */
+    bool needs_reply = n->cluster_id == 0 || n->meta.n_initial_members == 0 || consensus_is_bft(n->opt.protocol);
     n->bootstrap = (struct bootstrap){.waiting = (!has_state && !sealed && needs_reply) || has_restored_share(n),
                                       .started_empty = !has_state,
                                       .warned_ms = n->now_ms};
@@ -297,19 +287,6 @@ void bootstrap_start(struct node *n, bool has_state)
     if (sealed && !has_state) {
         n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
     }
-}
-
-/* A PBFT cluster never gets an ID, and keeps its initial version for as long as a member is absent or too old. */
-bool bootstrap_will_raise_version(const struct node *n)
-{
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        uint32_t supported = n->peers[i].version_max; /* This is at most CLUSTER_VERSION_FIRST until it is reported. */
-        if (supported > CLUSTER_VERSION_FIRST && supported < n->opt.version_max) {
-            return false;
-        }
-    }
-    bool is_new = consensus_is_bft(n->opt.protocol) ? n->bootstrap.started_empty : n->cluster_id == 0;
-    return is_new && n->cluster_version == n->faults->first_version;
 }
 
 static void warn_missing_members(struct node *n, uint32_t n_present)
@@ -377,7 +354,7 @@ static void try_seal(struct node *n)
         return;
     }
     uint64_t set = count == n->opt.n_members ? hash_member_set(n, all, count) : 0;
-    bool same = set != 0;
+    bool same = set != 0 && cluster_version_supported(n) >= CLUSTER_VERSION_FLOOR;
     for (uint32_t i = 0; i < n->n_peers && same; i++) {
         same = !node_is_member(n, n->peers[i].member.id) || n->peers[i].bootstrap.set_hash == set;
     }
@@ -401,11 +378,9 @@ static bool layout_is_durable(const struct node *n)
     return cluster_meta_is_durable(n, n->keyspace_layout.meta_seq);
 }
 
-bool bootstrap_expects(const struct node *n, const struct node_peer *p)
+bool bootstrap_expects(const struct node *n)
 {
-    bool answers_proposals = expects_reply(n) || p->version_max > CLUSTER_VERSION_FIRST;
-    return (n->bootstrap.waiting && (answers_proposals || p->bootstrap.key == bootstrap_key(n))) ||
-           n->bootstrap.sealed_seq != 0 || !layout_is_durable(n);
+    return n->bootstrap.waiting || n->bootstrap.sealed_seq != 0 || !layout_is_durable(n);
 }
 
 void bootstrap_duty(struct node *n)
@@ -415,16 +390,12 @@ void bootstrap_duty(struct node *n)
         request_restart(n);
         return;
     }
-    /* A cluster already exists. Wait for up to JOIN_MS to learn whether this node is one of its initial members. */
-    if (f->waiting && n->cluster_id != 0 && !expects_reply(n) && !consensus_is_bft(n->opt.protocol) && !MUTANT("F2")) {
-        f->join_deadline_ms = f->join_deadline_ms != 0 ? f->join_deadline_ms : n->now_ms + JOIN_MS;
-        f->waiting = n->now_ms < f->join_deadline_ms;
-    }
     if (f->waiting) {
         try_seal(n);
     }
     keyspace_layout_close_links(n);
-    if (f->sealed_seq != 0 && cluster_meta_is_durable(n, f->sealed_seq) && f->restart_seq == 0) {
+    if (f->sealed_seq != 0 && cluster_meta_is_durable(n, f->sealed_seq) && f->restart_seq == 0 &&
+        !floor_is_dormant(n)) {
         (restored_is_dormant(n) ? start_restored_groups : create_groups)(n);
     }
     if (f->log_seq != 0 && n->log_done >= f->log_seq) {

@@ -32,9 +32,6 @@ struct bootstrap {
     uint64_t log_seq; /* The log write that holds the groups' first entries; 0 if none is pending. */
     /* When the proposal is sent again, and when a warning about the wait was last logged. */
     uint64_t retry_ms, warned_ms;
-    /* An empty node that finds an existing cluster may be one of its initial members. If that cluster may be too old
-     * to say so, the node stops waiting at this time, and joins as a new node. 0 until it has found such a cluster. */
-    uint64_t join_deadline_ms;
 };
 
 /* What a peer has reported about bootstrapping on its current link. */
@@ -54,9 +51,6 @@ struct peer_bootstrap {
 /* Initializes the bootstrap state when the node starts. `has_state` is false if it started with an empty disk. */
 void bootstrap_start(struct node *n, bool has_state);
 
-/* Returns true if the cluster is new, and is expected to raise its initial version to the newest one by itself. */
-bool bootstrap_will_raise_version(const struct node *n);
-
 /* Advances the bootstrap: sends proposals, stores the set of initial members once all agree on it, and then creates the
  * groups. Called in every turn. */
 void bootstrap_duty(struct node *n);
@@ -67,11 +61,10 @@ uint64_t bootstrap_deadline(const struct node *n);
 /* Handles an ADMIN_BOOTSTRAP message from peer `p`. A malformed message is counted and ignored. */
 void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r);
 
-/* Returns true if this node may still turn out to be an initial member of the peer's cluster. The bootstrap then
- * creates all of this node's replicas, so a message from one of the peer's leaders must not create one: after a
- * crash, that replica would count as proof that the bootstrap had finished. Also returns true until the node's
- * keyspace layout is durable. */
-bool bootstrap_expects(const struct node *n, const struct node_peer *p);
+/* Returns true if this node may still turn out to be an initial member of the cluster. The bootstrap then creates
+ * all of this node's replicas, so a leader's message must not create one: after a crash, that replica would count as
+ * proof that the bootstrap had finished. Also returns true until the node's keyspace layout is durable. */
+bool bootstrap_expects(const struct node *n);
 
 /* Adopts an existing cluster's division of groups among services (service_layout.h) from that cluster's `settings`, and
  * restarts the node once it is stored. Logs an error if this release does not understand it. */

@@ -292,13 +292,12 @@ bool cluster_meta_is_durable(const struct node *n, uint64_t seq)
 void cluster_meta_turn(struct node *n)
 {
     struct cluster_meta *k = &n->meta;
-    if (k->writing_seq != 0 || k->durable_seq == k->seq || n->now_ms < k->retry_ms) {
+    if (n->now_ms < cluster_meta_deadline(n)) {
         return;
     }
     k->writing_seq = k->seq;
     struct effect *e = effects_add(n->fx, EF_CLUSTER_META);
     e->index = k->seq;
-    e->last = n->cluster_version > CLUSTER_VERSION_FIRST;
     encode(n, &e->data);
 }
 
@@ -313,5 +312,5 @@ void cluster_meta_on_written(struct node *n, uint64_t seq, bool ok)
 uint64_t cluster_meta_deadline(const struct node *n)
 {
     const struct cluster_meta *k = &n->meta;
-    return k->writing_seq == 0 && k->durable_seq != k->seq ? k->retry_ms : UINT64_MAX;
+    return k->writing_seq == 0 && k->durable_seq != k->seq && !floor_preserves_directory(n) ? k->retry_ms : UINT64_MAX;
 }

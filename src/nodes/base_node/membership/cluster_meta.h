@@ -21,7 +21,7 @@ struct cluster_meta {
     bool bootstrapped; /* The first entries of this node's initial groups are durable. */
     /* If this PBFT cluster was restored from a backup, the log index of the state that it started from; otherwise 0. */
     uint64_t first_index;
-    struct restored_cluster restored; /* Raft only. Only its phase is stored. */
+    struct restored_cluster restored; /* Only its phase is stored. */
     /* The new ID that the data directory was given when it turned out to be an outdated copy (recovery/old_copy.h); 0
      * if it still uses its original uuid. */
     uint64_t disk;

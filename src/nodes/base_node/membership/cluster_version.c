@@ -2,10 +2,8 @@
  *
  * Invariants:
  * - A group's cluster version never decreases.
- * - After the bootstrap, the cluster version is raised only by an entry of group 0 that every member could apply when
- *   it was written. The leaders of the other groups follow when they learn of it.
- * - An entry of a version above 1 has its own type, ENTRY_VERSIONED. A program of cluster version 1 accepts that type
- *   neither from a link nor from a disk, so it can refuse such an entry but never apply it wrongly. */
+ * - After the bootstrap, the cluster version rises above the floor (version_floor.h) only by an entry of group 0 that
+ *   every member could apply when it was written. The leaders of the other groups follow when they learn of it. */
 #include "nodes/base_node/membership/cluster_version.h"
 
 #include "communication/resp.h"
@@ -37,7 +35,11 @@ void cluster_version_raise(struct node *n, uint32_t version)
     if (version <= n->cluster_version) {
         return;
     }
+    bool was_below_floor = !floor_is_reached(n);
     n->cluster_version = version;
+    if (was_below_floor && floor_is_reached(n)) {
+        floor_on_reached(n);
+    }
     schedule_mark_all(n);
     doors_version_changed(n);
     placement_compute(n);
@@ -203,8 +205,11 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     if (consensus_is_bft(n->opt.protocol)) {
         return; /* Under PBFT one peer is not trusted. The remaining facts come from the log. */
     }
-    if (cluster <= n->opt.version_max) {
+    if (cluster >= CLUSTER_VERSION_FLOOR && cluster <= n->opt.version_max) {
         cluster_version_raise(n, cluster);
+    } else if (cluster < CLUSTER_VERSION_FLOOR && floor_is_reached(n)) {
+        cluster_version_send(n,
+                             p); /* The peer stays dormant until it has this node's report, which may have been lost. */
     }
     replication_factor_receive(n, p, configured_factor, factor, factor_epoch);
     cluster_version_note_acl(n, acl_version);
@@ -266,25 +271,6 @@ bool cluster_version_propose(struct node *n, struct node_group *g, uint32_t vers
     return group_propose_versioned(n, g, version, slice_of(op, sizeof op), &index) == PROPOSE_OK;
 }
 
-static void propose(struct node *n, struct node_group *g, uint32_t version)
-{
-    if (cluster_version_propose(n, g, version)) {
-        n->upgrade_term = g->term;
-    }
-}
-
-bool cluster_version_bootstrap(struct node *n, struct node_group *g)
-{
-    bool newest = cluster_version_supported(n) == n->opt.version_max;
-    if (newest && g->cluster_version < n->opt.version_max) {
-        propose(n, g, n->opt.version_max);
-    } else if (n->keyspace_layout.single && cluster_version_of(n, g) < FEATURE_ENGINE) {
-        /* Every member supports this version, and it keeps older releases from restoring the cluster's backups. */
-        propose(n, g, FEATURE_ENGINE);
-    }
-    return newest;
-}
-
 bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *reply)
 {
     bool unreachable;
@@ -314,8 +300,8 @@ bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *r
         buf_fini(&older);
         return true;
     }
-    if (g->ready) {
-        propose(n, g, version);
+    if (g->ready && cluster_version_propose(n, g, version)) {
+        n->upgrade_term = g->term;
     }
     return false;
 }

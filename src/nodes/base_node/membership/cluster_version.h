@@ -58,11 +58,6 @@ void cluster_version_note_acl(struct node *n, uint64_t acl_version);
  * needs no report. The peer may run release 0.3, which sends none, or its report was lost, overtaken or malformed. */
 const char *cluster_version_refusal(const struct node *n, const struct node_peer *p);
 
-/* Called on the first leader of a new cluster. If all members support this program's highest version, proposes that
- * version and returns true. Returns false if some member has not reported support, either because it runs an older
- * release or because its report has not arrived yet. */
-bool cluster_version_bootstrap(struct node *n, struct node_group *g);
-
 /* Returns the highest version that all members support, or the current one while a member is not linked. */
 uint32_t cluster_version_supported(struct node *n);
 

@@ -18,16 +18,16 @@ static void on_consensus(struct node *n, struct node_peer *p, const struct conse
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
-    if (restored_is_dormant(n)) {
+    if (restored_is_dormant(n) || floor_is_dormant(n)) {
         return;
     }
     struct node_group *g = &n->groups[m->group];
     struct consensus_msg_facts facts;
     consensus_msg_facts(n->opt.protocol, m, &facts);
-    if (!g->hosted && !facts.to_member && !bootstrap_expects(n, p)) {
+    if (!g->hosted && !facts.to_member && !bootstrap_expects(n)) {
         rejoin_report_no_replica(n, g, p);
     }
-    if (!g->hosted && (bootstrap_expects(n, p) || !facts.to_member || !retire_rehost(n, g))) {
+    if (!g->hosted && (bootstrap_expects(n) || !facts.to_member || !retire_rehost(n, g))) {
         return; /* as if it had been lost */
     }
     if (!replaced_disk_admits(n, g, p, &facts)) {

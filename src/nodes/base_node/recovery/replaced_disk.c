@@ -69,7 +69,7 @@ void replaced_disk_check_own(struct node *n, struct node_group *g)
     bool replaced = names_other_disk(g, n->opt.self, n->opt.node_uuid);
     if (replaced != g->disk_replaced) {
         g->disk_replaced = replaced;
-        rejoin_update_vote(g);
+        rejoin_update_vote(n, g);
     }
 }
 

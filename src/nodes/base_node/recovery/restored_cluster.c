@@ -32,6 +32,7 @@ void restored_duty(struct node *n)
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
         bool belongs_here = config_find(&g->placement, n->opt.self) >= 0;
         is_quiet = is_quiet && g->hosted == belongs_here && (!g->hosted || placement_is_reached(g));
+        is_quiet = is_quiet && (!g->hosted || (floor_covers_replica(g) && !streams_await_adoption(g)));
         if (group_leads(g) && restored_awaits_replicas(n, g)) {
             locks_restart_ttls(n, g); /* The holders cannot renew their locks yet. */
             group_touch(n, g);
@@ -44,6 +45,6 @@ void restored_duty(struct node *n)
         cluster_meta_mark_dirty(n);
     }
     if (r->quiet_checks == QUIET_CHECKS) {
-        node_log(n, LOG_INFO, ABOUT(BOOTSTRAP), "the restored groups of this node have all their replicas");
+        node_log(n, LOG_INFO, ABOUT(BOOTSTRAP), "the groups of this node have all their replicas");
     }
 }

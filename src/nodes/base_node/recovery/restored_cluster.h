@@ -13,7 +13,7 @@ struct node_group;
  * are stored in the cluster metadata. */
 enum restore_phase {
     RESTORE_OVER,
-    RESTORE_SPREADING,   /* Restored data causes no eviction (cache_node/memory_sharing.c). */
+    RESTORE_SPREADING,   /* Restored or raised data causes no eviction (cache_node/memory_sharing.c). */
     RESTORE_REPLICATING, /* A group accepts no write until enough replicas have joined. */
     RESTORE_AGREEING,    /* No replica runs until the members have agreed on their data directories (bootstrap.c). */
 };

@@ -208,6 +208,9 @@ static bool crowds_databases(const struct node *n, uint64_t bytes)
 
 bool space_wants_snapshot(const struct node *n, const struct node_group *g)
 {
+    if (!floor_allows_snapshot(n, g)) {
+        return false;
+    }
     struct snapshot_group use = {.log = pinned_log_bytes(n, g),
                                  .state = g->space.state_bytes,
                                  .dead = g->space.dead_bytes,

@@ -11,9 +11,6 @@
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/doors/service_api.h"
-#include "utils/database.h"
-
-enum { SELECT_POLL_MS = 20 };
 
 /* The bits of conn_admission.unmet. Each stands for connection state that a refused AUTH, HELLO, SELECT or MULTI would
  * have set. */
@@ -108,17 +105,10 @@ static bool needs_no_current_rules(const struct call *c)
     return conn->account == access_node(c->n)->default_account && !access_table_missing(c->n) && is_status_command(c);
 }
 
-static bool selects_too_early(const struct call *c)
-{
-    uint32_t database;
-    return c->n->cluster_version < FEATURE_DATABASES && c->conn->authenticated && !c->conn->multi &&
-           is_command(c, "SELECT") && database_number(c->argv[1], &database) && database != 0;
-}
-
-/* Holds the connection's request until the access rules are confirmed, or until it is checked again after poll_ms.
- * Returns false, without holding it, once it has waited for REQUEST_TIMEOUT. The requests that are pipelined behind
- * it share that deadline, as many as could have waited for a leader together. */
-static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
+/* Holds the connection's request until the access rules are confirmed. Returns false, without holding it, once it has
+ * waited for REQUEST_TIMEOUT. The requests that are pipelined behind it share that deadline, as many as could have
+ * waited for a leader together. */
+static bool hold(struct node *n, struct conn *c)
 {
     struct conn_admission *a = &c->admission;
     uint64_t deadline_ms = busy_extended_ms(n, a->deadline_ms, n->opt.request_timeout_ms);
@@ -131,7 +121,7 @@ static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
     a->held = n->now_ms < deadline_ms && !n->divergence.found;
     a->refused += !a->held;
     if (a->held) {
-        a->wake_ms = deadline_ms - n->now_ms > poll_ms ? n->now_ms + poll_ms : deadline_ms;
+        a->wake_ms = deadline_ms;
         doors_wake(n, a->wake_ms);
     }
     return a->held;
@@ -154,6 +144,9 @@ const char *admission_unconfirmed_text(const struct node *n)
     if (freshness_is_current(n) && access_file_is_edited(n)) {
         return ADMISSION_FILE_EDITED;
     }
+    if (floor_problem(n) != NULL) {
+        return floor_problem(n);
+    }
     if (restored_is_dormant(n)) {
         return "this node waits for all members to be restored and started: nothing was done, retry";
     }
@@ -168,7 +161,7 @@ static void refuse_unconfirmed(struct call *c)
 {
     if (c->n->divergence.found) {
         call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, retry on another node");
-    } else if (members_linked(c->n) < members_quorum(c->n)) {
+    } else if (members_linked(c->n) < members_quorum(c->n) && floor_problem(c->n) == NULL) {
         buf_clear(c->reply);
         route_no_leader(c->n, c->reply);
     } else {
@@ -184,7 +177,7 @@ static bool depends_on_unmet(const struct call *c)
     if (state_set_by(c) != 0 || only_releases_state(c)) {
         return is_command(c, "MULTI") && (unmet & ~UNMET_MULTI) != 0;
     }
-    return unmet != UNMET_DATABASE || !(is_status_command(c) || is_command(c, "CLUSTER.UPGRADE"));
+    return unmet != UNMET_DATABASE || !is_status_command(c);
 }
 
 static void refuse_unmet(struct call *c)
@@ -207,9 +200,7 @@ static bool decide(struct call *c, bool current)
         refuse_unmet(c);
         return false;
     }
-    bool unconfirmed = !current && !needs_no_current_rules(c);
-    bool awaits_upgrade = !unconfirmed && conn->authenticated && command_awaits_upgrade(c->n, c->cmd);
-    if (!unconfirmed && !awaits_upgrade && !selects_too_early(c)) {
+    if (current || needs_no_current_rules(c)) {
         /* Repeating a refused command clears its UNMET bit. SELECT may still fail, so conn_select() clears that bit on
          * success. */
         uint8_t met = is_command(c, "SELECT") ? 0 : state_set_by(c);
@@ -217,28 +208,18 @@ static bool decide(struct call *c, bool current)
         return true;
     }
     /* Only an operator can resolve an edited file, and `synaxis status` must learn the reason before it gives up. */
-    bool awaits_operator =
-        unconfirmed && is_status_command(c) && freshness_is_current(c->n) && access_file_is_edited(c->n);
-    c->again = !awaits_upgrade && !awaits_operator && hold(c->n, conn, unconfirmed ? UINT64_MAX : SELECT_POLL_MS);
+    bool awaits_operator = is_status_command(c) && freshness_is_current(c->n) && access_file_is_edited(c->n);
+    c->again = !awaits_operator && hold(c->n, conn);
     if (c->again) {
         return false;
     }
-    if (unconfirmed) {
-        refuse_unconfirmed(c);
-    } else {
-        call_error(c, "LOADING", "%s", awaits_upgrade ? AWAITS_UPGRADE_TEXT : DATABASES_UNAVAILABLE_TEXT);
-    }
+    refuse_unconfirmed(c);
     conn->admission.unmet |= state_set_by(c);
     conn->multi_refused = true;
     if (conn->multi && is_command(c, "EXEC")) {
         multi_state_reset(c->n, conn);
     }
     return false;
-}
-
-static bool version_admits_all(const struct node *n)
-{
-    return n->cluster_version >= FEATURE_LONG_COMMANDS;
 }
 
 /* Returns true for the commands with which an operator resolves an edited ACL_FILE. */
@@ -251,7 +232,7 @@ static bool resolves_edit(const struct call *c)
 bool admission_allows(struct call *c)
 {
     bool current = freshness_use(c->n) && (!access_file_is_edited(c->n) || resolves_edit(c));
-    return (current && c->conn->admission.unmet == 0 && version_admits_all(c->n)) || decide(c, current);
+    return (current && c->conn->admission.unmet == 0) || decide(c, current);
 }
 
 void admission_selected(struct conn *c)
@@ -279,7 +260,7 @@ enum admission admission_of_http(struct node *n, struct conn *c, const struct ht
         (is_status_path(r) && (user != NULL ? logs_in_locally(n, *user) : !access_table_missing(n)))) {
         return ADMISSION_YES;
     }
-    return hold(n, c, UINT64_MAX) ? ADMISSION_LATER : ADMISSION_NO;
+    return hold(n, c) ? ADMISSION_LATER : ADMISSION_NO;
 }
 
 bool admission_refuses(struct call *c)
@@ -297,7 +278,7 @@ bool admission_refuses(struct call *c)
 
 bool admission_delays_refusal(struct node *n, struct conn *c)
 {
-    return !freshness_is_current(n) && hold(n, c, UINT64_MAX);
+    return !freshness_is_current(n) && hold(n, c);
 }
 
 bool admission_allows_push(struct node *n, struct conn *c)

@@ -34,10 +34,6 @@ static bool add_command(struct http_call *h, struct multi_state *m, slice_t args
 static void http_txn(struct http_call *h)
 {
     static const char *const fields[] = {"commands", NULL};
-    if (command_awaits_upgrade(h->n, command_find(h->n->doors, SLICE_LIT("EXEC")))) {
-        http_refuse(h, 503, "LOADING", NULL, AWAITS_UPGRADE_TEXT);
-        return;
-    }
     struct json_in in;
     struct multi_state m = {0};
     struct buf args = {0};

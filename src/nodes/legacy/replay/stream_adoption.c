@@ -17,6 +17,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/service_calls.h"
+#include "utils/compare.h"
 
 enum { PAGE = 512, RETRY_MS = 20 };
 
@@ -52,6 +53,15 @@ void stream_adoption_query(struct node *n, struct node_group *g, const struct qu
 
 /* --- Entries */
 
+static void warn_of_hidden_stream(struct node *n, const struct node_group *g, slice_t name)
+{
+    if (cache_has_string(g, name)) {
+        node_log(n, LOG_WARN, ABOUT_GROUP(VERSION, g->id),
+                 "the string '%.*s' hides a stream of the same name: read that with QUEUE.PEEK, or rename the string",
+                 (int)min_u64(name.len, 200), (const char *)name.ptr);
+    }
+}
+
 static void adopt_page(struct node *n, struct node_group *g, const struct applied_op *e, struct reader r)
 {
     while (r.ok && reader_left(&r) > 0) {
@@ -62,6 +72,7 @@ static void adopt_page(struct node *n, struct node_group *g, const struct applie
         bool adopted = r.ok && queue_sm_adopt_stream(sm, id, new_id, name);
         queue_direct_end(n, g, e);
         if (adopted && new_id != 0) {
+            warn_of_hidden_stream(n, g, name);
             stream_key_update(n, g, e, name, ttl_ms);
         }
     }
