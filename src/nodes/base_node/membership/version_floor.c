@@ -73,7 +73,7 @@ static enum presence presence_of(struct node *n, const struct node_member *m)
     if (m->id == n->opt.self || (p != NULL && peer_linked(p) && p->version_max > CLUSTER_VERSION_FLOOR)) {
         return MEMBER_PRESENT;
     }
-    if (p != NULL && peer_linked(p) && p->version_max > CLUSTER_VERSION_FIRST) {
+    if (p != NULL && (p->runs_older_release || (peer_linked(p) && p->version_max == CLUSTER_VERSION_FLOOR))) {
         return MEMBER_OLDER;
     }
     return floor_skips_member(n, m->name) ? MEMBER_EXCUSED : MEMBER_MISSING;
