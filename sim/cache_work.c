@@ -27,7 +27,7 @@ static void draw_options(struct sim *s, struct sim_cache *q)
     q->flush_ms = flushes[prng_below(g, 4)];
     q->directory_keys = prng_chance(g, 500000) ? prng_range(g, 4, 30) * s->n_groups : 0;
     q->parts = prng_chance(g, 500000) && s->o.work == SIM_WORK_CACHE && !s->o.ample;
-    q->databases = s->o.work == SIM_WORK_CACHE && s->o.seed % 7 == 4 && !s->o.lite && !q->back && !s->on[FAULT_OP_UPGRADE];
+    q->databases = s->o.work == SIM_WORK_CACHE && s->o.seed % 7 == 4 && !s->o.lite && !q->back;
 }
 
 void cache_bounds(struct sim *s)

@@ -4,7 +4,6 @@
  * so a grant names the operation that it belongs to. What the log grants and ends is recorded in that operation, for the history check. */
 #include "sim_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_batch.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/hash.h"
@@ -222,7 +221,7 @@ void lock_check_reply(struct sim *s, struct sim_op *op)
 {
     struct sim_resource *r = &s->resources[op->resource];
     const struct sim_op *lock = op->kind == OP_ACQUIRE || op->kind == OP_RENEW ? &s->ops[op->owner] : NULL;
-    if (lock != NULL && op->status == OP_OK && op->sent_version >= FEATURE_CHECKED_REPEATS && lock->ended && lock->end_us < op->sent_us) {
+    if (lock != NULL && op->status == OP_OK && lock->ended && lock->end_us < op->sent_us) {
         sim_fail(s, "K14: client %u was told that o%llu holds %s, which it had lost before the request was sent", op->client, (unsigned long long)op->owner, r->name);
     }
     if (op->kind != OP_ACQUIRE || op->status != OP_OK || op->safe_until_us <= s->now_us || !r->checked) {

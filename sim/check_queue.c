@@ -207,7 +207,7 @@ static void check_deliverable(struct entry_of *e, const struct model_topic *t, s
         wrong = "Q7: it is delayed";
     } else if (wrong == NULL && d->deliveries != x->deliveries + 1) {
         wrong = "Q7: its count does not go up by one";
-    } else if (wrong == NULL && d->previous != x->ending && (d->previous != ENDING_UNKNOWN || !e->s->queue->had_older_rules)) {
+    } else if (wrong == NULL && d->previous != x->ending) {
         wrong = "Q7: its previous delivery ended otherwise";
     } else if (wrong == NULL && d->receipt.generation != pos->generation) {
         wrong = "Q5: its generation is not the position's";
@@ -346,10 +346,8 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
         model_fail(t, pos, x, e->time_ms, it->delay_ms);
     } else {
         bool holds_key = t->config.ordered && p->messages[it->receipt.offset].key != 0;
-        if (e->rules >= FEATURE_SIZED_CLAIMS && x->deliveries == 1 && !holds_key && slice_eq(it->reason, SETTLE_UNSEEN)) {
+        if (x->deliveries == 1 && !holds_key && slice_eq(it->reason, SETTLE_UNSEEN)) {
             note_given_back(p, pos, it->receipt.offset);
-            /* Version 11 could leave such a message uncounted in an ORDERED topic, and its logs must still replay. */
-            x->must_count &= !t->config.ordered || e->rules >= FEATURE_ORDERED_RETURNS;
         }
         x->deliveries -= x->deliveries > 0;
         model_set_out(pos, x, false);
@@ -361,7 +359,7 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
     }
 }
 
-/* Q6: accepted if and only if it is the newest delivery and its time is not over; before FEATURE_RECEIPTS under the position's generation alone. */
+/* Q6: accepted if and only if it is the newest delivery and its time is not over. */
 static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply)
 {
     struct queue_settle q;
@@ -381,13 +379,9 @@ static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply
         }
         struct model_position *pos = &p->positions[group];
         struct model_pend *x = model_pend(pos, it.receipt.offset);
-        bool ok = x->state == MODEL_OUT && x->delivery == it.receipt.delivery && x->generation == it.receipt.generation &&
-                  (e->rules >= FEATURE_RECEIPTS || pos->generation == it.receipt.generation);
+        bool ok = x->state == MODEL_OUT && x->delivery == it.receipt.delivery && x->generation == it.receipt.generation;
         TRACE(e->s, "group %u index %llu: %s:%u:%llu g%u delivery %llu settle %u.%u: %u", e->group, (unsigned long long)e->index, t->name,
               it.receipt.partition, (unsigned long long)it.receipt.offset, group, (unsigned long long)it.receipt.delivery, it.kind, it.mode, st);
-        if (!ok && e->rules < FEATURE_RECEIPTS && x->delivery == it.receipt.delivery && pos->generation != it.receipt.generation) {
-            x->seen = false; /* Q13: its partition went to another member meanwhile, which may have it again */
-        }
         if (ok != (st == SETTLE_OK)) {
             sim_fail(e->s, "Q6: settling (%u) delivery %llu of %s:%u:%llu for g%u is %s: state %u, newest delivery %llu, generation %llu, position's %llu",
                      it.kind, (unsigned long long)it.receipt.delivery, t->name, it.receipt.partition, (unsigned long long)it.receipt.offset, group,
@@ -558,17 +552,16 @@ void queue_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t tim
         return;
     }
     queue_note_limits(s, group);
-    s->queue->had_older_rules |= h.kind == QUEUE_OP_CLAIM && e.rules < FEATURE_DELIVERY_ENDINGS;
-    if (e.rules == CLUSTER_VERSION_FIRST || h.kind == QUEUE_OP_TICK) {
-        model_due(s, group, time_ms, horizon_read(&r, e.rules >= FEATURE_BOUNDED_PAUSES, time_ms));
+    if (h.kind == QUEUE_OP_TICK) {
+        model_due(s, group, time_ms, horizon_read(&r, true, time_ms));
     }
     if (out->n_results > first) {
         check_entry(&e, &h, &r, out, first);
     } else if (h.kind == QUEUE_OP_OPEN && h.req.origin == 0) { /* with the entry that made the topic: nobody asked */
         on_open(&e, &r);
     }
-    if (e.rules == CLUSTER_VERSION_FIRST || h.kind == QUEUE_OP_TICK || h.kind == QUEUE_OP_SETTLE) {
-        queue_note_retries(s, group, e.rules, time_ms);
+    if (h.kind == QUEUE_OP_TICK || h.kind == QUEUE_OP_SETTLE) {
+        queue_note_retries(s, group, time_ms);
     }
     if (!s->failed && ++s->queue->entries % 16 == 0) {
         model_compare(s, n, group);
@@ -597,13 +590,12 @@ static void check_assignment(struct sim *s, uint64_t topic, slice_t group, slice
     }
 }
 
-static void note_joined(const struct sim_node *n, uint64_t topic, slice_t group, bool has_terms)
+static void note_joined(const struct sim_node *n, uint64_t topic, slice_t group)
 {
     struct topic_row row;
     for (uint32_t i = 0; i < n->sim->queue->n_topics && group_number(group) != QSIM_NONE && topics_find_id(node_topics(n->node), topic, &row); i++) {
         struct model_topic *t = &n->sim->queue->topics[i];
         uint8_t bit = (uint8_t)(slice_eq(slice_str(t->name), row.name) ? 1u << group_number(group) : 0);
-        t->recorded_groups |= has_terms ? bit & ~t->joined_groups : 0;
         t->joined_groups |= bit;
     }
 }
@@ -620,16 +612,12 @@ void topics_check_applied(void *arg, uint64_t index, slice_t op, const struct to
     reader_u8(&rd);
     uint32_t members = reader_u32(&rd);
     reader_u32(&r);
-    struct reader terms = r;
-    for (uint32_t i = 0; i < members; i++) {
-        topic_get_join(&terms, &(struct topic_join){0});
-    }
     for (uint32_t i = 0; i < members && rd.ok && r.ok; i++) {
         uint64_t topic = reader_u64(&r);
         slice_t group = reader_bytes(&r), consumer = reader_bytes(&r);
         reader_take(&r, 16);
         if (reader_u8(&rd) == TOPIC_DONE) {
-            note_joined(n, topic, group, reader_left(&terms) > 0);
+            note_joined(n, topic, group);
             check_assignment(n->sim, topic, group, consumer, &rd);
         }
     }

@@ -4,7 +4,6 @@
  * delivered again, dead, done, or was gone before the consumer group came. */
 #include "sim_queue.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "utils/hash.h"
 
@@ -170,10 +169,10 @@ void model_due(struct sim *s, uint32_t group, uint64_t now_ms, uint64_t horizon_
     q->due_ms[group] = next;
 }
 
-/* No message gets as old as MAXAGE here, whatever the wall clocks say, unless all machines sleep for hours. CLUSTER_VERSION_FIRST believes the clocks. */
-static void compare_age(struct sim *s, const struct model_topic *t, uint32_t k, struct model_partition *p, const struct partition_info *info, bool first)
+/* No message gets as old as MAXAGE here, whatever the wall clocks say, unless all machines sleep for hours. */
+static void compare_age(struct sim *s, const struct model_topic *t, uint32_t k, struct model_partition *p, const struct partition_info *info)
 {
-    if (t->config.max_age_ms > 0 && p->young == 0 && !first) {
+    if (t->config.max_age_ms > 0 && p->young == 0) {
         p->young = 1 + p->count;
     }
     bool slept = s->r->acts[SIM_ACT_NIGHT] + s->r->acts[SIM_ACT_SLEEP] > 0;
@@ -231,7 +230,7 @@ void model_compare(struct sim *s, const struct sim_node *n, uint32_t group)
                 continue;
             }
             compare_start(s, t, k, p, &info);
-            compare_age(s, t, k, p, &info, node_group_version(n->node, group) == CLUSTER_VERSION_FIRST);
+            compare_age(s, t, k, p, &info);
             for (uint32_t g = 0; g < QSIM_GROUPS && !s->failed; g++) {
                 compare_position(s, sm, t, k, &p->positions[g], g);
                 queue_check_readiness(s, sm, t, k, g);

@@ -116,7 +116,6 @@ void op_send(struct sim *s, struct sim_client *c, uint64_t op)
     s->ops[op].lead = s->ops[op].kind == OP_BANK ? bank_leading_replies(&s->ops[op]) : s->ops[op].kind == OP_KEYSPACE ? keyspace_leading_replies(s, &s->ops[op]) : 0;
     s->ops[op].node = (uint8_t)c->node;
     s->ops[op].sent_us = s->now_us;
-    s->ops[op].sent_version = version_of_all_groups(s);
     op_write(s, op, &out);
     c->expect[(c->expect_at + c->expect_count++) % SIM_EXPECT_MAX] = op;
     slice_t all = buf_slice(&out);

@@ -9,7 +9,6 @@
 #include "unwell/unwell.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/errors.h"
 
 #include <stdio.h>
@@ -158,7 +157,7 @@ static void held_write(const struct sim_resource *r, const char *word, uint64_t 
 static uint32_t renew_idem_words(const struct sim_op *o, struct buf *b)
 {
     char id[32];
-    if (o->owner % 2 != 0 || o->sent_version < FEATURE_CHECKED_REPEATS) {
+    if (o->owner % 2 != 0) {
         return 0;
     }
     snprintf(id, sizeof id, "r%llu", (unsigned long long)o->owner);
@@ -343,10 +342,9 @@ static void note_safe(struct sim *s, struct sim_op *o)
     if (o->status != OP_OK || o->session != 0) {
         return;
     }
-    bool restarts = !o->retried || o->sent_version >= FEATURE_CHECKED_REPEATS;
     uint64_t safe = o->sent_us + o->ttl_ms * 1000ull * (100 - TTL_MARGIN_PERCENT) / 100 - 3000;
     safe = safe > unwell_slack_us(s) ? safe - unwell_slack_us(s) : 0;
-    struct sim_op *lock = o->kind == OP_RENEW ? &s->ops[o->owner] : o->kind == OP_ACQUIRE && restarts ? o : NULL;
+    struct sim_op *lock = o->kind == OP_RENEW ? &s->ops[o->owner] : o->kind == OP_ACQUIRE ? o : NULL;
     if (lock != NULL && safe > lock->safe_until_us) {
         if (lock->ended && lock->expired && lock->end_us < safe) {
             sim_fail(s, "K5: o%llu expired although it was renewed or granted in time", (unsigned long long)(lock - s->ops));

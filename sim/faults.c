@@ -341,6 +341,9 @@ void faults_heal(struct sim *s)
     uint32_t members = operators_members(s), factor = s->operators->now.factor, replicas = members < factor ? members : factor;
     uint32_t spare = (replicas - 1) / (consensus_is_bft(s->o.protocol) ? 3 : 2);
     spare = s->byzantine_node == 0 && sim_others_whole(s, NULL) && !operators_need_all(s) ? spare : 0; /* who lost its disk may still be learning, and a new cluster needs all members once */
+    if (consensus_is_bft(s->o.protocol) && version_of_all_groups(s) < CLUSTER_VERSION_FLOOR) {
+        spare = 0; /* The cluster serves only after every member has reported its version. */
+    }
     uint32_t leave = spare > 0 && !s->queue->polite && prng_chance(&s->prng, 300000) ? (uint32_t)prng_range(&s->prng, 1, spare) : 0;
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         struct sim_node *n = &s->nodes[i];
@@ -354,10 +357,6 @@ void faults_heal(struct sim *s)
             continue;
         }
         if (n->up && s->upgraded && n->opt.version_max < CLUSTER_VERSION_NEWEST) { /* it was not a member when the others were raised */
-            sim_node_die(s, n, DEATH_PROCESS);
-        }
-        /* A program of cluster version 1 cannot report its NODE_TYPE. The real one cannot even join a cluster that is divided by it. */
-        if (n->up && s->has_node_types && n->opt.version_max == CLUSTER_VERSION_FIRST) {
             sim_node_die(s, n, DEATH_PROCESS);
         }
         if (leave > 0 && may_stay_dead(s, n) && prng_chance(&s->prng, 500000)) {

@@ -315,9 +315,7 @@ void queue_on_error(struct sim *s, struct sim_op *o, slice_t text)
     const struct queue_ask *a = queue_ask_of(s, o);
     enum error_word w = ERROR_ERR;
     bool known = error_find(text, &w);
-    bool is_too_new = (a->keeps && memmem(text.ptr, text.len, "KEEP needs", 10) != NULL) ||
-                      (a->kind == ASK_PROMOTE && o->sent_version < FEATURE_RETRY_ORDER);
-    if (!known || w == ERROR_GROUPMODE || (w == ERROR_ERR && !is_too_new && !client_was_cut_short(s, text)) || (w == ERROR_TOPICEXISTS && a->topic != QSIM_SCRATCH)) {
+    if (!known || w == ERROR_GROUPMODE || (w == ERROR_ERR && !client_was_cut_short(s, text)) || (w == ERROR_TOPICEXISTS && a->topic != QSIM_SCRATCH)) {
         surprise(s, a, text);
     } else if (w == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;

@@ -6,7 +6,6 @@
 #include "scenarios/gateways_scenario.h"
 #include "sim_queue.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -111,8 +110,8 @@ const char *queue_placement(const struct sim *s)
 {
     bool is_default_colocated = s->nodes[0].opt.keyspace != KEYSPACE_SHARDED && !s->has_node_types;
     bool colocates = !s->o.spread && !s->o.costs && s->o.partitions == 0 && hash_u64(~s->o.seed) % 3 == 0;
-    /* Older cluster versions refuse both options, and PBFT has only one group. */
-    if (s->on[FAULT_OP_UPGRADE] || consensus_is_bft(s->o.protocol) || colocates == is_default_colocated) {
+    /* PBFT has only one group. */
+    if (consensus_is_bft(s->o.protocol) || colocates == is_default_colocated) {
         return "";
     }
     return colocates ? " COLOCATE" : " SPREAD";
@@ -139,19 +138,6 @@ struct queue_ask *queue_ask_of(struct sim *s, const struct sim_op *o)
     return &s->queue->asks[o->ask];
 }
 
-/* A cluster may keep an older version for the whole run, so a consumer group that begins at one is not shared. */
-static bool is_shared(struct sim *s, const struct sim_client *c, uint32_t topic, uint32_t group)
-{
-    struct model_topic *t = &s->queue->topics[topic];
-    const struct sim_node *n = &s->nodes[c->node];
-    uint8_t bit = (uint8_t)(1u << group);
-    if (!(t->asked_groups & bit) && (!n->up || node_cluster_version(n->node) < FEATURE_SHARED_GROUPS)) {
-        t->shared_groups &= (uint8_t)~bit;
-    }
-    t->asked_groups |= bit;
-    return (t->shared_groups & bit) != 0;
-}
-
 static uint64_t ask_new(struct sim *s, struct sim_client *c, enum ask_kind kind, uint32_t topic, uint32_t group)
 {
     struct sim_queue *q = s->queue;
@@ -161,7 +147,7 @@ static uint64_t ask_new(struct sim *s, struct sim_client *c, enum ask_kind kind,
         syn_assert(q->asks != NULL);
     }
     q->asks[q->n_asks] = (struct queue_ask){.kind = (uint8_t)kind, .topic = (uint8_t)topic, .group = (uint8_t)group, .consumer = c->index,
-                                            .key = QSIM_NONE, .ms = UINT64_MAX, .shared = (kind == ASK_CONSUME || kind == ASK_JOIN) && is_shared(s, c, topic, group)};
+                                            .key = QSIM_NONE, .ms = UINT64_MAX, .shared = (kind == ASK_CONSUME || kind == ASK_JOIN) && (q->topics[topic].shared_groups >> group & 1)};
     uint64_t op = op_new(s, c, OP_QUEUE, 0);
     s->ops[op].ask = (uint32_t)q->n_asks++;
     s->ops[op].untracked = true;

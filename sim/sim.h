@@ -51,7 +51,7 @@
     X(CLIENT_SPLIT, "client_split", "a request arrives in pieces")                                         \
     X(OP_TRANSFER, "op_transfer", "leaderships are moved by command")                                      \
     X(OP_REMOVE, "op_remove", "a member is removed and added again")                                       \
-    X(OP_UPGRADE, "op_upgrade", "an old cluster is upgraded node by node, some back, then raised")          \
+    X(OP_UPGRADE, "op_upgrade", "a cluster is upgraded from the last release, and some nodes go back")     \
     X(OP_SNAPSHOT, "op_snapshot", "snapshots after very few entries")                                      \
     X(LONG_APPLY, "long_apply", "an entry takes seconds to apply, and longer on some replicas")
 
@@ -96,7 +96,6 @@ enum sim_canary {
     CANARY_NONE,
     CANARY_SYNC_LIE, /* EV_LOG_DONE without store_sync */
     CANARY_REPLY,    /* a client is told twice the token it got */
-    CANARY_SHARED_BUDGETS, /* The scenario `greedy` runs at a cluster version that does not tell databases apart. */
     CANARY_COUNT
 };
 
@@ -153,7 +152,6 @@ struct sim_options {
     bool spread;           /* Topics are spread over the groups. Otherwise a third of the seeds colocate them. */
     bool gateways;         /* Clients also connect through gateways (gateways_scenario.h). */
     bool recovery;         /* Faults also strike during starts and transfers (recovery_faults.h). */
-    uint32_t upgrade_from; /* the cluster version at which a run with op_upgrade starts; 0: drawn */
     bool lite;             /* fewer clients, groups and requests: for many seeds */
     bool trace;            /* keep the last lines */
     bool verbose;          /* print every line as it happens */

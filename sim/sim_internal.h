@@ -179,7 +179,6 @@ struct sim_op {
     uint64_t owner;            /* number of the acquire it belongs to; 0: none */
     uint64_t call_us, return_us;
     uint64_t sent_us;          /* When it was last sent, which is after call_us if it was retried. */
-    uint32_t sent_version;     /* The lowest cluster version that all groups had reached by then. */
     uint64_t token;            /* got, or asked about (CHECK) */
     uint64_t newest;           /* CHECK's answer */
     uint64_t lock_id;
@@ -350,7 +349,6 @@ struct sim {
         uint32_t n_marks;
         const struct sim_client *reader; /* was woken to read the lock while a write is in flight */
     } bank;
-    bool has_stream_keys;           /* some node has had streams as keys (stream_workload.c) */
     struct sim_cost spent;     /* The counts since the run began. */
     struct {
         uint32_t begun;        /* The number of stages that have begun. */
@@ -554,8 +552,7 @@ void keyspace_count_restore(struct sim *s, uint32_t group, uint64_t index);
 void engine_check_applied(struct sim_node *n, uint32_t group, const struct applied_op *e, const void *output);
 
 /* upgrade_scenario.c */
-uint32_t upgrade_first_version(const struct sim *s); /* the newest cluster version that the older program supports */
-bool upgrade_begin(struct sim *s);                   /* Returns false if this seed has no rolling upgrade. */
+bool upgrade_begin(struct sim *s); /* Returns false if this seed has no rolling upgrade. */
 void upgrade_step(struct sim *s);
 
 /* check_agreement.c */

@@ -11,7 +11,6 @@
 #include "utils/assert.h"
 #include "utils/limits.h"
 #include "utils/mutant.h"
-#include "nodes/base_node/membership/cluster_version.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -102,7 +101,7 @@ static void print_usage(FILE *f)
     fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace|collections|replies] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...] [--keyspace single|sharded] [--spread] [--scenario NAME]\n"
-          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways] [--upgrade-from VERSION]\n"
+          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways]\n"
           "                   [--unwell any|slow-cpu|full-disk|slow-disk|lossy-link|one-way-link|crash-loop|wrong-clock|former-disk|lies]\n"
           "                   [--twice] [--canary NAME] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
@@ -221,9 +220,6 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     } else if (strcmp(a, "--partitions") == 0) {
         c->o.partitions = (uint32_t)strtoul(v, NULL, 10);
         return c->o.partitions <= SIM_PARTITIONS_MAX ? NULL : "--partitions takes up to 100000";
-    } else if (strcmp(a, "--upgrade-from") == 0) {
-        c->o.upgrade_from = (uint32_t)strtoul(v, NULL, 10);
-        return c->o.upgrade_from >= FEATURE_ENGINE && c->o.upgrade_from < CLUSTER_VERSION_NEWEST ? NULL : "--upgrade-from takes an earlier cluster version, from 8 on";
     } else if (strcmp(a, "--work") == 0) {
         return take_work(c, v);
     } else if (strcmp(a, "--scenario") == 0) {
@@ -253,8 +249,8 @@ static const char *take_value(struct command *c, const char *a, const char *v)
         c->o.acts_given = true;
         return act_bits(v, &c->o.acts) ? NULL : "--operators names no such act: see --list-faults";
     } else if (strcmp(a, "--canary") == 0) {
-        c->o.canary = strcmp(v, "sync-lie") == 0 ? CANARY_SYNC_LIE : strcmp(v, "shared-budgets") == 0 ? CANARY_SHARED_BUDGETS : CANARY_NONE;
-        return c->o.canary != CANARY_NONE ? NULL : "--canary takes sync-lie or shared-budgets";
+        c->o.canary = strcmp(v, "sync-lie") == 0 ? CANARY_SYNC_LIE : CANARY_NONE;
+        return c->o.canary != CANARY_NONE ? NULL : "--canary takes sync-lie";
     } else if (strcmp(a, "--diverge") == 0) {
         c->o.diverge = strcmp(v, "leader") == 0 ? DIVERGE_LEADER : strcmp(v, "follower") == 0 ? DIVERGE_FOLLOWER : DIVERGE_NOBODY;
         return c->o.diverge != DIVERGE_NOBODY ? NULL : "--diverge takes leader or follower";

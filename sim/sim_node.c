@@ -56,12 +56,12 @@ void sim_node_settings(struct prng *g, struct node_options *o)
 }
 
 /* Half of the seeds leave KEYSPACE unset on most nodes, so that they negotiate the single layout and learn it again after losing
- * a disk. Runs that upgrade from before FEATURE_ENGINE are sharded, because such a program knows no other layout. */
+ * a disk. */
 static enum keyspace_setting keyspace_of(const struct sim *s, const struct sim_node *n)
 {
     uint64_t drawn = hash_u64(s->o.seed);
     bool single = s->o.keyspace == SIM_KEYSPACE_DRAWN ? drawn % 2 == 0 : s->o.keyspace == SIM_KEYSPACE_SINGLE;
-    if (!single || (s->on[FAULT_OP_UPGRADE] && upgrade_first_version(s) < FEATURE_ENGINE)) {
+    if (!single) {
         return KEYSPACE_SHARDED;
     }
     return drawn / 2 % 16 == n->index ? KEYSPACE_SINGLE : KEYSPACE_UNSET;
@@ -502,7 +502,7 @@ static void choose_program(struct sim *s, struct sim_node *n)
     }
     bool newest = n->opt.version_max == CLUSTER_VERSION_NEWEST || s->healed || s->upgrading || (n->life == 1 && s->upgraded) || (n->life > 1 && prng_chance(&s->prng, 500000));
     bool back = !s->upgraded && !s->upgrading && !s->healed && prng_chance(&s->prng, 200000);
-    n->opt.version_max = newest && !back ? CLUSTER_VERSION_NEWEST : upgrade_first_version(s);
+    n->opt.version_max = newest && !back ? CLUSTER_VERSION_NEWEST : CLUSTER_VERSION_FLOOR;
     bool all = true; /* the first leader of a new cluster may raise it then */
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         all = all && (s->nodes[i].off || s->nodes[i].opt.version_max == CLUSTER_VERSION_NEWEST);

@@ -114,15 +114,13 @@ struct model_topic {
     bool checked, retains;
     bool has_priorities;
     uint8_t shared_groups;     /* a bit for each consumer group */
-    uint8_t asked_groups;      /* those whose mode is final, because a client has named them */
-    uint8_t joined_groups, recorded_groups; /* those that exist, and those that were created with FEATURE_SHARED_GROUPS */
+    uint8_t joined_groups;     /* those that exist */
     struct model_partition *parts; /* owned; n_parts of them */
     uint32_t n_parts;
 };
 
 struct sim_queue {
     bool on, locks;            /* which workloads this seed has */
-    bool had_older_rules;      /* A claim was applied before FEATURE_DELIVERY_ENDINGS. */
     bool polite;               /* Q13: no faults at all, and nobody misbehaves */
     bool drained;
     uint64_t messages, messages_max;  /* published by clients */
@@ -191,7 +189,7 @@ void queue_check_turn(struct sim *s, struct model_topic *t, uint32_t partition, 
 void queue_note_key_released(const struct model_topic *t, const struct model_partition *p, struct model_position *pos,
                              uint64_t offset);
 /* Advances the retries of a Raft group after an operation that may have failed messages, or made them due. */
-void queue_note_retries(struct sim *s, uint32_t raft_group, uint32_t cluster_version, uint64_t time_ms);
+void queue_note_retries(struct sim *s, uint32_t raft_group, uint64_t time_ms);
 /* Applies QUEUE.PROMOTE to one message of the model. `group` is QSIM_NONE for all consumer groups. */
 void model_promote(struct model_partition *p, uint32_t group, uint64_t offset);
 /* Q15, after a successful JOIN or CONSUME. */

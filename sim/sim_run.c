@@ -144,7 +144,6 @@ uint64_t sim_faults_off(const struct sim_options *o)
 {
     uint64_t members = 1ull << FAULT_OP_TRANSFER | 1ull << FAULT_OP_REMOVE;
     uint64_t older = o->work >= SIM_WORK_KEYSPACE ? 1ull << FAULT_OP_UPGRADE & ~o->faults_on : 0; /* They are upgraded on request. */
-    older |= o->keyspace == SIM_KEYSPACE_SINGLE ? 1ull << FAULT_OP_UPGRADE : 0; /* Older programs are always sharded. */
     uint64_t unasked = o->unwell != UNWELL_NONE ? ~o->faults_on : 0; /* The other nodes are healthy. */
     if (o->work == SIM_WORK_REPLIES) { /* Pipelined publishes, settlements and lock commands rely on TCP's order. */
         unasked |= (1ull << FAULT_NET_LOSS | 1ull << FAULT_NET_DUP | 1ull << FAULT_NET_REORDER) & ~o->faults_on;

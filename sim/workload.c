@@ -3,7 +3,6 @@
  * Each lock guards a thing that checks fencing tokens (K3): its reader registers its token, a writer with an older token than the
  * newest seen is refused, and no accepted write may overwrite what its writer has not read. */
 #include "faults/operators.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "scenarios/gateways_scenario.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
@@ -54,7 +53,7 @@ static void start_acquire(struct sim *s, struct sim_client *c)
     } else if (resource >= RES_CONV && resource < RES_AGAIN) {
         o->mode = 1;
     }
-    if (o->mode == 1 && o->untracked && version_of_all_groups(s) >= FEATURE_SEMAPHORES) {
+    if (o->mode == 1 && o->untracked) {
         o->permits = (uint8_t)(op % 3);
     }
     if (c->session != 0 && prng_chance(&c->prng, 400000)) {

@@ -9,14 +9,13 @@
  *   docs/redis.md describes.
  * - BP-twice: Elements that were written to a client are returned only if their handover expires, and never in a calm
  *   run.
- * - BP-once: A pop has one handover at a time. BLMOVE moves at most one element, unless its handover expired below
- *   cluster version 9. In a calm run, it moves none if its reply says so.
+ * - BP-once: A pop has one handover at a time. BLMOVE moves at most one element. In a calm run, it moves none if
+ *   its reply says so.
  * - BP-nil: A pop returns nil only after its timeout, and only if a read could have found its keys empty. Under PBFT
  *   that read may be stale after 500 ms.
  * - BP-end: No handover stays open after the heal. */
 #include "checks/check_keyspace.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/machine/handover_table.h"
 #include "utils/array.h"
@@ -56,7 +55,7 @@ static void pop_executed(struct sim *s, const struct executed_unit *x, struct re
         sim_fail(s, "BP-once: entry %llu has a pop that no client sent", (unsigned long long)x->index);
         return;
     }
-    if (q->moves_left > q->moves_forgotten) {
+    if (q->moves_left > 0) {
         if (result.outcome != POP_FAILED) {
             sim_fail(s, "BP-once: op %llu moved a second element", (unsigned long long)q->op);
         }
@@ -130,7 +129,6 @@ static bool end_handover(struct sim *s, const struct executed_unit *x, const str
     }
     if (handover->pop.verb == VERB_BLMOVE && action != HANDOVER_RETURN) {
         q->moves_left++;
-        q->moves_forgotten += action == HANDOVER_EXPIRE && x->version < FEATURE_LATE_REQUESTS;
         check_move(s, q);
         return false;
     }

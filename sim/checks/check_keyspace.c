@@ -27,7 +27,6 @@
 #include "nodes/node_state.h"
 #include "utils/array.h"
 #include "utils/errors.h"
-#include "utils/version_limits.h"
 
 #include <stdio.h>
 
@@ -207,13 +206,12 @@ static void unit_executed(struct sim *s, const struct unit *u, const struct exec
 }
 
 /* Returns true if the unit is a transaction that has reached the ceiling after its writes, which then remain. */
-static bool stopped_after_writing(const struct sim_node *n, uint32_t group, const struct unit *u,
-                                  const struct unit_result *result)
+static bool stopped_after_writing(const struct sim_node *n, const struct unit *u, const struct unit_result *result)
 {
     enum error_word word;
     const struct keyspace_request *q = result->status == UNIT_REFUSED ? keyspace_request_of(n->sim, u->steps) : NULL;
     return q != NULL && q->commands[q->n - 1].verb == VERB_EXHAUST && error_find(result->body, &word) &&
-           word == ERROR_LIMIT && version_limits(n->node->groups[group].cluster_version)->runs_to_end;
+           word == ERROR_LIMIT;
 }
 
 /* Replaces a redirection with the result that it holds, if the script has run in the group of its family. */
@@ -247,8 +245,7 @@ void engine_check_applied(struct sim_node *n, uint32_t group, const struct appli
     struct unit_result result;
     struct executed_pop pop;
     bool has_pop = keyspace_on(s) && executed_pop_next(&pops, &pop);
-    struct executed_unit x = {
-        .group = group, .index = e->index, .log_ms = e->time_ms, .version = node_group_version(n->node, group)};
+    struct executed_unit x = {.group = group, .index = e->index, .log_ms = e->time_ms};
     if (keyspace_on(s)) {
         x.call = (struct model_call){.memory = &s->keys->memory,
                                      .now_ms = e->time_ms + n->node->groups[group].clock.downtime_ms,
@@ -262,7 +259,7 @@ void engine_check_applied(struct sim_node *n, uint32_t group, const struct appli
             unwrap_redirection(s, group, &u, &result);
         }
         if (keyspace_on(s) && guard_after(&u) == 0 &&
-            (result.status == UNIT_DONE || stopped_after_writing(n, group, &u, &result))) {
+            (result.status == UNIT_DONE || stopped_after_writing(n, &u, &result))) {
             x.body = result.body;
             unit_executed(s, &u, &x);
         }

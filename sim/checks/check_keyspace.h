@@ -42,7 +42,6 @@ struct keyspace_request {
     /* A blocking pop may be executed again after its elements have gone back. */
     uint32_t written_position; /* the execution whose elements were written to the socket, or 0 */
     uint32_t moves_left;       /* the executions of a BLMOVE that were not reversed */
-    uint32_t moves_forgotten;  /* those of them that expired below FEATURE_LATE_REQUESTS, which leaves no record */
     bool was_connected;        /* its client had not closed the connection when the reply was written */
     bool reported_no_pop;
 };
@@ -95,15 +94,14 @@ struct sim_keys {
     struct group_history groups[SIM_GROUPS_MAX];
     struct model_memory memory;
     struct subscriber_view subscribers[SIM_CLIENTS_MAX];
-    uint32_t items;  /* the number of IDs that list items and messages have used */
-    bool is_full;    /* the client that supplies the waiters after the heal was refused for lack of memory */
-    bool reads_all;  /* the last pipeline after the heal is in flight */
-    bool has_engine; /* some node has used the command engine */
+    uint32_t items; /* the number of IDs that list items and messages have used */
+    bool is_full;   /* the client that supplies the waiters after the heal was refused for lack of memory */
+    bool reads_all; /* the last pipeline after the heal is in flight */
 };
 
 /* A unit that a group has executed. */
 struct executed_unit {
-    uint32_t group, version;
+    uint32_t group;
     uint64_t index, log_ms;
     slice_t body; /* of its result */
     struct model_call call;

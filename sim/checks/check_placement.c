@@ -3,7 +3,6 @@
 #include "checks/check_placement.h"
 
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/node_state.h"
 #include "sim_internal.h"
@@ -111,8 +110,7 @@ static bool zones_settled(const struct sim *s, const struct node *leader, char *
 {
     for (const struct node_member *m = leader->opt.members; m < leader->opt.members + leader->opt.n_members; m++) {
         const struct sim_node *x = m->id <= s->n_nodes ? &s->nodes[m->id - 1] : NULL;
-        if (x != NULL && x->up && leader->cluster_version >= FEATURE_ZONES &&
-            (m->awaits_zone || strcmp(m->zone, x->opt.zone) != 0)) {
+        if (x != NULL && x->up && (m->awaits_zone || strcmp(m->zone, x->opt.zone) != 0)) {
             snprintf(why, size, "the zone of %s is not recorded", m->name);
             return false;
         }
@@ -172,7 +170,7 @@ bool placement_settled(struct sim *s, char *why, size_t size)
         return false;
     }
     const struct node *leader = first->node;
-    if (consensus_is_bft(leader->opt.protocol) || leader->cluster_version < FEATURE_ENGINE) {
+    if (consensus_is_bft(leader->opt.protocol)) {
         return true;
     }
     bool balanced = leader->layout.n_classes > 0 || is_balanced(leader, (struct group_span){0, leader->opt.groups});

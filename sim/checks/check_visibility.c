@@ -11,8 +11,6 @@
 #include "sim_cache.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/membership/engine_version.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/cache_sim_probes.h"
 
@@ -47,8 +45,7 @@ uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
         /* Use a transaction instead, because write-back caching may lose a write outside one. */
         form = VISIBILITY_EXEC;
     }
-    const struct sim_node *n = &s->nodes[c->node];
-    if (form == VISIBILITY_SCRIPT && !s->cache->back && n->up && cluster_uses_engine(n->node)) {
+    if (form == VISIBILITY_SCRIPT && !s->cache->back) {
         form = VISIBILITY_UNDECLARED; /* The copies of its keys are invalidated only after it has been applied. */
     }
     if (s->bank.reader == c) {
@@ -121,13 +118,11 @@ uint32_t visibility_leading_replies(const struct sim_op *o)
 }
 
 /* Fails the run if a read could miss the write with this mark after a client had seen it. A pipeline counts only once
- * both its writes are acknowledged, which may happen after a reader sees the mark. Runs that start before
- * FEATURE_SETTLED_INDEX are exempt, because those releases guarantee neither T-seen nor T-order. */
+ * both its writes are acknowledged, which may happen after a reader sees the mark. */
 static void check_mark(struct sim *s, uint64_t mark)
 {
     const struct sim_marker *m = &s->bank.marks[mark];
-    bool exempt = s->on[FAULT_OP_UPGRADE] && upgrade_first_version(s) < FEATURE_SETTLED_INDEX;
-    if (m->missed && (m->atomic || m->written) && !exempt) {
+    if (m->missed && (m->atomic || m->written)) {
         sim_fail(s, "%s: mark %llu was seen at %llu us, but could still be missed", m->atomic ? "T-seen" : "T-order",
                  (unsigned long long)mark, (unsigned long long)m->seen_us);
     }

@@ -2,7 +2,6 @@
  * model of the queue (docs/internals/queue.md, Q14 to Q16, and Q20). */
 #include "sim_queue.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/queue_readiness.h"
 
 enum { HANDOVER_US = 1000000, PBFT_HANDOVER_DELAYS = 80 };
@@ -103,13 +102,10 @@ void queue_check_priority(struct sim *s, struct model_topic *t, uint32_t partiti
     }
 }
 
-static void note_retry(struct sim *s, const struct model_partition *p, struct model_pend *x, uint32_t cluster_version,
-                       uint64_t time_ms)
+static void note_retry(struct sim *s, const struct model_partition *p, struct model_pend *x, uint64_t time_ms)
 {
     /* Only a TICK ends a wait, even if another entry has a later time. */
-    if (x->retry == RETRY_FAILED && cluster_version < FEATURE_RETRY_ORDER) {
-        x->retry = RETRY_NONE;
-    } else if (x->not_before_ms > (x->retry == RETRY_FAILED ? time_ms : s->queue->tick_ms[p->group])) {
+    if (x->not_before_ms > (x->retry == RETRY_FAILED ? time_ms : s->queue->tick_ms[p->group])) {
         x->retry = RETRY_WAITING;
     } else {
         x->retry = RETRY_DUE;
@@ -130,7 +126,7 @@ void queue_note_key_released(const struct model_topic *t, const struct model_par
     }
 }
 
-void queue_note_retries(struct sim *s, uint32_t raft_group, uint32_t cluster_version, uint64_t time_ms)
+void queue_note_retries(struct sim *s, uint32_t raft_group, uint64_t time_ms)
 {
     for (struct model_topic *t = s->queue->topics; t < s->queue->topics + QSIM_TOPICS; t++) {
         for (struct model_partition *p = t->parts; t->checked && p < t->parts + t->n_parts; p++) {
@@ -138,7 +134,7 @@ void queue_note_retries(struct sim *s, uint32_t raft_group, uint32_t cluster_ver
                 for (uint64_t o = 0; o < p->count && o < p->positions[g].cap; o++) {
                     struct model_pend *x = &p->positions[g].pends[o];
                     if (x->retry == RETRY_FAILED || x->retry == RETRY_WAITING) {
-                        note_retry(s, p, x, cluster_version, time_ms);
+                        note_retry(s, p, x, time_ms);
                     }
                 }
             }
@@ -267,8 +263,8 @@ void queue_check_member(struct sim *s, const struct sim_op *o)
 {
     const struct queue_ask *a = queue_ask_of(s, o);
     const struct model_topic *t = &s->queue->topics[a->topic];
-    bool is_recorded = (t->recorded_groups >> a->group & 1) != 0;
-    for (uint32_t k = 0; t->checked && is_recorded && k < t->n_parts && !s->failed; k++) {
+    bool is_joined = (t->joined_groups >> a->group & 1) != 0;
+    for (uint32_t k = 0; t->checked && is_joined && k < t->n_parts && !s->failed; k++) {
         if (!t->parts[k].positions[a->group].exists) {
             sim_fail(s, "Q15: a command of g%u has succeeded, but %s:%u keeps no messages for it", a->group, t->name,
                      k);
@@ -309,8 +305,7 @@ void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, struct mo
         const struct queue_ask *a =
             s->clients[i].state == CLIENT_WAITS && o->kind == OP_QUEUE ? queue_ask_of(s, o) : NULL;
         if (a != NULL && a->kind == ASK_CONSUME && a->topic == topic && a->group == group &&
-            o->sent_version >= FEATURE_SHARED_GROUPS && s->now_us >= o->sent_us + handover_us(s) &&
-            !awaits_pieces(s, a)) {
+            s->now_us >= o->sent_us + handover_us(s) && !awaits_pieces(s, a)) {
             sim_fail(s, "Q16: the message of o%llu has waited while client %u of g%u was idle",
                      (unsigned long long)m->op, i, group);
         }

@@ -3,8 +3,6 @@
  * R16). */
 #include "sim_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
-
 #include <stdio.h>
 
 const struct sim_node *agreement_leader_of(const struct sim *s, uint32_t g, struct consensus_status *best)
@@ -43,8 +41,8 @@ static bool is_outside_view(const struct sim_node *n, uint32_t g)
     return consensus_is_bft(n->opt.protocol) && !st.lost && (st.leader == 0 || st.overdue);
 }
 
-/* Returns a node that still hosts a replica of group `g` although `cfg` excludes it, or NULL. Nodes at cluster version
- * 1 are exempt because they cannot delete a replica, and former members because no node contacts them. */
+/* Returns a node that still hosts a replica of group `g` although `cfg` excludes it, or NULL. Former members are
+ * exempt, because no node contacts them. */
 static const struct sim_node *find_stale_replica(const struct sim *s, uint32_t g, const struct consensus_config *cfg)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
@@ -54,8 +52,7 @@ static const struct sim_node *find_stale_replica(const struct sim *s, uint32_t g
             in = in || cfg->members[k].id == i + 1;
         }
         bool member = n->member && s->shrank != i + 1;
-        if (!in && member && n->up && node_cluster_version(n->node) > CLUSTER_VERSION_FIRST &&
-            node_consensus(n->node, g) != NULL) {
+        if (!in && member && n->up && node_consensus(n->node, g) != NULL) {
             return n;
         }
     }

@@ -62,7 +62,7 @@ void long_apply_entry(struct sim_node *n, uint32_t group, uint64_t index)
     struct sim *s = n->sim;
     struct long_applies *all = &s->long_applies;
     if (s->on[FAULT_LONG_APPLY] && !s->healed && n->new_entry && s->now_us >= all->next_us &&
-        all->count < LONG_ENTRIES_MAX && node_group_version(n->node, group) >= FEATURE_LONG_COMMANDS &&
+        all->count < LONG_ENTRIES_MAX && node_group_version(n->node, group) >= CLUSTER_VERSION_FLOOR &&
         node_busy_frame(n->node, 0).index == index) {
         choose_entry(s, group, index);
     }

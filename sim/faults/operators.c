@@ -10,7 +10,6 @@
 #include "faults/operators.h"
 
 #include "checks/check_placement.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "utils/alloc.h"
@@ -119,17 +118,6 @@ static uint32_t replicas_wanted(const struct sim *s, uint32_t group)
     return factor < members ? factor : members;
 }
 
-/* Returns true if no running node is limited to cluster version 1. Such a node does not report its settings, and
- * changing the replication factor needs the settings of every member. */
-static bool all_report_settings(const struct sim *s)
-{
-    bool all = true;
-    for (uint32_t i = 0; i < s->n_nodes; i++) {
-        all = all && (!s->nodes[i].up || s->nodes[i].opt.version_max > CLUSTER_VERSION_FIRST);
-    }
-    return all;
-}
-
 static bool group_is_placed(struct sim *s, uint32_t g, char *why, size_t size)
 {
     struct consensus_status st;
@@ -146,7 +134,7 @@ static bool group_is_placed(struct sim *s, uint32_t g, char *why, size_t size)
     /* An upgrade can move a replica to a node that has just failed. The old voters then stay until it returns. */
     uint32_t stalled = placement_stalled_learners(s, l->node, g);
     bool has_wanted = stalled > 0 ? voters >= replicas_wanted(s, g) : voters == replicas_wanted(s, g);
-    if (voters + stalled != c->count || st.needs_removed_voter || (!has_wanted && all_report_settings(s))) {
+    if (voters + stalled != c->count || st.needs_removed_voter || !has_wanted) {
         snprintf(why, size, "group %u has %u replicas, %u of them voters of the cluster; expected %u", g, c->count,
                  voters, replicas_wanted(s, g));
         return false;
@@ -186,7 +174,7 @@ bool operators_settled(struct sim *s, char *why, size_t size)
 
 bool operators_need_all(const struct sim *s)
 {
-    return s->has_node_types || operators_busy(s) || (s->operators->any && !all_report_settings(s));
+    return s->has_node_types || operators_busy(s);
 }
 
 bool operators_busy(const struct sim *s)
@@ -200,12 +188,11 @@ bool operators_shrinking(const struct sim *s)
     return s->operators->shrinks && s->operators->at < s->operators->count;
 }
 
-/* Returns true if every member is running, at a cluster version at which two voters survive the loss of a disk. */
-static bool two_voters_recover(const struct sim *s)
+static bool all_members_run(const struct sim *s)
 {
     bool all = true;
     for (const struct sim_node *n = s->nodes; n < s->nodes + s->n_nodes; n++) {
-        all = all && (!n->member || (n->up && node_cluster_version(n->node) >= FEATURE_TWO_VOTER_RECOVERY));
+        all = all && (!n->member || n->up);
     }
     return all;
 }
@@ -319,7 +306,7 @@ static bool plan_shrink(struct sim *s, struct operators *w, bool halve)
         return false;
     }
     uint32_t i = random_member(s, &w->prng);
-    w->shrinks = !halve && w->now.factor >= 3 && (operators_members(s) > 3 || two_voters_recover(s));
+    w->shrinks = !halve && w->now.factor >= 3 && (operators_members(s) > 3 || all_members_run(s));
     operators_plan(w, STEP_REMOVE, i, 0);
     if (w->shrinks && s->on[FAULT_WIPE] && operators_members(s) == 3) {
         operators_plan(w, STEP_LOSE_DISK, s->wiped_node != 0 ? (uint32_t)s->wiped_node - 1 : random_member(s, &w->prng),

@@ -6,7 +6,6 @@
  * up that difference in a few starts without reaching a peer. */
 #include "faults/operators.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "sim_internal.h"
 
@@ -23,10 +22,8 @@ static bool peers_saw_later_writes(const struct sim *s, const struct sim_node *n
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *o = &s->nodes[i];
-        /* At cluster version 1, nodes may not report the length of their log to their peers. */
-        bool reports_log_length = o->up && node_cluster_version(o->node) > CLUSTER_VERSION_FIRST;
         if (o != n && !o->off &&
-            (!reports_log_length || !knows_copied_disk(o, n) ||
+            (!o->up || !knows_copied_disk(o, n) ||
              node_peer_blocks(o->node, n->index + 1, on_disk) <= s->operators->copy_blocks + LONELY_BLOCKS)) {
             return false;
         }

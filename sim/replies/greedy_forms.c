@@ -3,7 +3,6 @@
 
 #include "replies/replies.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/hash.h"
 
 enum {
@@ -48,8 +47,8 @@ static const struct greedy_form FORMS[] = {
 struct greedy_plan greedy_plan_of(const struct sim *s)
 {
     struct greedy_plan plan = {.form = &FORMS[s->o.seed % (sizeof FORMS / sizeof FORMS[0])]};
-    plan.has_quota = hash_u64(s->o.seed ^ 0x71756f7461) % 3 == 0 && plan.form->resource != GREEDY_IDS &&
-                     !s->has_node_types && s->o.canary != CANARY_SHARED_BUDGETS;
+    plan.has_quota =
+        hash_u64(s->o.seed ^ 0x71756f7461) % 3 == 0 && plan.form->resource != GREEDY_IDS && !s->has_node_types;
     plan.budget_bytes = plan.has_quota ? QUOTA_BYTES : plan.form->resource == GREEDY_DISK ? DISK_BYTES : MEMORY_BYTES;
     plan.padding_bytes = strchr(plan.form->grow, '#') != NULL ? (uint32_t)(plan.budget_bytes / PADDED_ITEMS) : 0;
     plan.padding_bytes = plan.padding_bytes < PADDING_BYTES_MAX ? plan.padding_bytes : PADDING_BYTES_MAX;
@@ -75,8 +74,5 @@ void greedy_options(const struct sim *s, struct sim_node *n)
         /* A file of the usual size would take the whole disk. Tiny ones would delay the next log segment, so that the
          * current one grows in steps that are too large for this disk. */
         n->opt.queue_file_bytes = DISK_BYTES / 64;
-    }
-    if (s->o.canary == CANARY_SHARED_BUDGETS) {
-        n->opt.version_max = FEATURE_TENANTS - 1;
     }
 }

@@ -274,7 +274,6 @@ static void check_refusal(struct greedy *g, slice_t reply)
     char database[24];
     snprintf(database, sizeof database, "database %u", g->databases[GREEDY]);
     bool is_named = contains(reply, database) && contains(reply, RESOURCES[resource].name);
-    is_named |= g->episode->sim->o.canary == CANARY_SHARED_BUDGETS; /* The canary must fail for more than a text. */
     const char *error = g->plan.form->error != NULL ? g->plan.form->error : RESOURCES[resource].error;
     /* The database may become full between the publish and the claim, which then meets the limit on dead letters. */
     error = g->plan.form->fails_messages && reply_begins(reply, "-LIMIT too many dead ") ? "-LIMIT " : error;
@@ -329,8 +328,7 @@ static bool has_workers(const struct greedy *g)
     enum greedy_resource resource = g->plan.form->resource;
     /* A cluster with users refuses gateways that have no secret. */
     bool may_have_users = s->n_gateways == 0 || s->nodes[s->n_nodes].opt.gateway.secret[0] != '\0';
-    return (resource == GREEDY_KEYS || resource == GREEDY_DISK) && may_have_users &&
-           s->o.canary != CANARY_SHARED_BUDGETS;
+    return (resource == GREEDY_KEYS || resource == GREEDY_DISK) && may_have_users;
 }
 
 static void list_jobs(struct greedy *g)

@@ -173,8 +173,7 @@ static bool is_ready(const struct episode *e)
             return false;
         }
     }
-    uint32_t version = s->o.canary == CANARY_SHARED_BUDGETS ? FEATURE_TENANTS - 1 : CLUSTER_VERSION_NEWEST;
-    return version_of_all_groups(s) == version && !s->operators->quiet;
+    return version_of_all_groups(s) == CLUSTER_VERSION_NEWEST && !s->operators->quiet;
 }
 
 void replies_run(struct sim *s)

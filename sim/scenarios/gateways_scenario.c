@@ -9,7 +9,6 @@
 #include "nodes/base_node/gateways/gateway_role.h"
 #include "nodes/node_state.h"
 #include "nodes/doors/http/serving.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 
 #include <stdio.h>
@@ -154,7 +153,7 @@ bool gateways_settled(const struct sim *s, char *why, size_t size)
 {
     struct consensus_status status;
     const struct sim_node *leader = agreement_leader_of(s, 0, &status);
-    if (s->n_gateways == 0 || node_cluster_version(leader->node) < FEATURE_GATEWAYS) {
+    if (s->n_gateways == 0) {
         return true;
     }
     uint32_t running = 0;

@@ -1,6 +1,6 @@
 /* Simulates clusters in which each node, including one added later, has its own NODE_TYPE: the set of services (locks,
  * queues, cache) that it runs. A rolling restart may change it. A cluster may lack the services that its workload does
- * not need, may be created with STREAMS_WITH=cache, and may be upgraded to the command engine during the run.
+ * not need, and may be created with STREAMS_WITH=cache.
  *
  * Some groups then have only one replica, so in these runs no node loses its disk or is removed, and all nodes are
  * running at the end. */
@@ -70,10 +70,6 @@ void node_types_shape(struct sim *s)
         return;
     }
     draw_node_types(s);
-    /* Older programs store streams only on queue nodes. */
-    if (s->streams_with_keys || (streams_on(s) && !node_types_have(s, SERVICE_QUEUE))) {
-        s->o.faults_off |= 1ull << FAULT_OP_UPGRADE;
-    }
     if (consensus_is_bft(s->o.protocol)) {
         return; /* All nodes have the same type, and host the only group. */
     }

@@ -288,9 +288,7 @@ void bank_client_answered(struct sim *s, struct sim_client *c, uint64_t op)
         send_request(s, c, o.mode == FORM_WATCH ? FORM_READ : FORM_SWAP, o.accounts, o.owner);
         return;
     }
-    /* A cluster that stays on an older cluster version refuses all transactions. */
-    bool unsupported = o.status == OP_REFUSED;
-    c->brought = s->healed && (o.status == OP_OK || unsupported) && o.mode == FORM_AUDIT && o.call_us >= s->healed_us;
+    c->brought = s->healed && o.status == OP_OK && o.mode == FORM_AUDIT && o.call_us >= s->healed_us;
     if (o.status != OP_OK) {
         client_close(s, c); /* Closing the connection clears its WATCH. */
     }

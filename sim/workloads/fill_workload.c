@@ -11,7 +11,6 @@
 #include "sim_cache.h"
 
 #include "communication/resp_fields.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/errors.h"
 
 enum { KEY_US = 3000000, LEASE_MS_MAX = 200, QUERY_US_MEAN = 300000, VALUE_TTL_MS = 150 };
@@ -91,7 +90,7 @@ static void check_accepted(struct sim *s, const struct sim_op *fill)
 static void check_refused(struct sim *s, const struct sim_op *fill)
 {
     const struct sim_op *lease = &s->ops[fill->owner];
-    bool explained = lease->sent_version < FEATURE_SLOW_FILLS;
+    bool explained = false;
     for (const struct sim_op *o = s->ops + 1; o < s->ops + s->n_ops && !explained; o++) {
         explained = may_write(s, o, fill) && (s->cache->back || o->status != OP_OK || o->return_us >= lease->call_us);
     }

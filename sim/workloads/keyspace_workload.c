@@ -5,7 +5,6 @@
 
 #include "sim_cache.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/node_state.h"
@@ -233,20 +232,10 @@ static void idle(struct sim *s, struct sim_client *c)
     client_wake(s, c, draw_exp(&c->prng, THINK_US_MEAN));
 }
 
-/* A new cluster switches to the engine only after all members have reported that they support it. */
-static bool uses_engine(struct sim *s, uint32_t node)
-{
-    const struct sim_node *n = &s->nodes[node];
-    bool uses = n->up && cluster_uses_engine(n->node) &&
-                (node_types_have(s, SERVICE_QUEUE) || node_cluster_version(n->node) >= FEATURE_ENGINE_EVERYWHERE);
-    s->keys->has_engine |= uses;
-    return uses;
-}
-
 void keyspace_next(struct sim *s, struct sim_client *c)
 {
     uint32_t node = sim_random_process(s, &c->prng);
-    if (s->healed && (c->brought || !s->keys->has_engine || keyspace_is_subscriber(s, c))) {
+    if (s->healed && (c->brought || keyspace_is_subscriber(s, c))) {
         c->state = CLIENT_STOPPED;
         return;
     }
@@ -257,8 +246,7 @@ void keyspace_next(struct sim *s, struct sim_client *c)
     if (s->healed || keyspace_is_subscriber(s, c) || prng_chance(&c->prng, 30000)) {
         client_close(s, c);
     }
-    if (!uses_engine(s, c->conn < 0 ? node : c->node) || (s->healed && !cache_serves(s, node)) ||
-        (c->conn < 0 && !client_connect(s, c, node))) {
+    if ((s->healed && !cache_serves(s, node)) || (c->conn < 0 && !client_connect(s, c, node))) {
         client_close(s, c);
         idle(s, c);
         return;

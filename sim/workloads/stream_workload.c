@@ -10,9 +10,6 @@
 #include "scenarios/gateways_scenario.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/membership/engine_version.h"
-#include "nodes/service_ids.h"
 #include "utils/alloc.h"
 #include "utils/errors.h"
 
@@ -170,17 +167,12 @@ static void idle(struct sim *s, struct sim_client *c)
 
 static uint64_t new_request(struct sim *s, struct sim_client *c, enum form form, uint32_t name)
 {
-    const struct sim_node *n = &s->nodes[c->node];
-    /* A cluster without the cache has key commands only in the engine. */
-    if (form >= FORM_EXISTS && !node_types_have(s, SERVICE_CACHE) && !(n->up && cluster_uses_engine(n->node))) {
-        form = FORM_LEN;
-    }
     uint64_t op = op_new(s, c, OP_STREAM, name);
     struct sim_op *o = &s->ops[op];
     o->mode = (uint8_t)form;
     o->untracked = true;
     o->ttl_ms = form == FORM_EXPIRE ? (uint32_t)prng_range(&c->prng, TTL_MS_MIN, TTL_MS_MAX) : 0;
-    if (form == FORM_RANGE && n->up && node_cluster_version(n->node) >= FEATURE_LONG_COMMANDS) {
+    if (form == FORM_RANGE) {
         /* The final reads must succeed, and a full memory refuses COPY. */
         o->ttl_ms = (uint32_t)(op % (s->healed ? READ_COPY : READ_PATHS));
     }
@@ -228,25 +220,13 @@ static void send_random_commands(struct sim *s, struct sim_client *c)
     wait_for(s, c, op);
 }
 
-/* Returns true if the node is running and accepts key commands such as DEL on streams. A new cluster enables that only
- * after all members report support for it, and each node learns of the new cluster version separately. */
-static bool supports_stream_keys(struct sim *s, uint32_t node)
-{
-    const struct sim_node *n = &s->nodes[node];
-    uint32_t needed = node_types_have(s, SERVICE_QUEUE) ? FEATURE_STREAM_KEYS : FEATURE_ENGINE_EVERYWHERE;
-    bool supported = n->up && node_cluster_version(n->node) >= needed;
-    s->has_stream_keys |= supported;
-    return supported;
-}
-
 void streams_next(struct sim *s, struct sim_client *c)
 {
     uint32_t node = sim_random_process(s, &c->prng);
     while (s->healed && c->drain_at < s->n_nodes * NAMES && !cache_serves(s, c->drain_at / NAMES)) {
         c->drain_at += NAMES;
     }
-    /* A cluster that started with a member down may never reach the version that treats streams as keys. */
-    if (s->healed && (c->drain_at >= s->n_nodes * NAMES || !s->has_stream_keys)) {
+    if (s->healed && c->drain_at >= s->n_nodes * NAMES) {
         c->state = CLIENT_STOPPED;
         client_close(s, c);
         return;
@@ -255,8 +235,7 @@ void streams_next(struct sim *s, struct sim_client *c)
     if (c->conn >= 0 && (s->healed ? c->node != node : prng_chance(&c->prng, 15000))) {
         client_close(s, c);
     }
-    if (!supports_stream_keys(s, c->conn < 0 ? node : c->node) || (c->conn < 0 && !client_connect(s, c, node)) ||
-        c->expect_count > SIM_EXPECT_MAX / 2) {
+    if ((c->conn < 0 && !client_connect(s, c, node)) || c->expect_count > SIM_EXPECT_MAX / 2) {
         idle(s, c);
     } else if (s->healed) {
         wait_for(s, c, new_request(s, c, FORM_RANGE, c->drain_at % NAMES));

@@ -8,7 +8,7 @@ from shell import ROOT
 from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, ServerScript, Step,
                    Structure, ToolTest, Unit)
 
-LAST_RELEASE, LAST_CLUSTER_VERSION = 'd033241', 12
+LAST_RELEASE = 'd033241'
 # With all kinds of fault at once, a cluster of this size would hardly get to serve a request.
 LARGE_CLUSTER = ('--nodes 50 --groups 100 --partitions 10000 --clients 32 --work both --seconds 10 --ample --operators add,remove '
                  '--only crash,power_node,net_partition,net_isolate,pause,shutdown,client_retry,client_dies')
@@ -22,7 +22,7 @@ SEEDS = {
     'simulator-keyspace':          ('--work keyspace',                 (2, 4, 12, 300, 20, 12500)),
     'simulator-keyspace-pbft':     ('--work keyspace --consensus pbft', (1, 2, 2, 80, 5, 3000)),
     'simulator-keyspace-upgrade':  ('--work keyspace --on op_upgrade', (0, 1, 5, 100, 6, 5000)),
-    'simulator-queues-upgrade':    (f'--work queues --on op_upgrade --upgrade-from {LAST_CLUSTER_VERSION}', (0, 1, 4, 100, 6, 5000)),
+    'simulator-queues-upgrade':    ('--work queues --on op_upgrade', (0, 1, 4, 100, 6, 5000)),
     'simulator-collections':       ('--work collections',              (2, 3, 6, 300, 20, 12500)),
     'simulator-collections-pbft':  ('--work collections --consensus pbft', (1, 1, 2, 80, 5, 3000)),
     'simulator-collections-upgrade': ('--work collections --on op_upgrade', (0, 1, 5, 100, 6, 5000)),
