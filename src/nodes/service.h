@@ -208,10 +208,6 @@ struct service {
      * Other machines are freed before a fetched snapshot is loaded (snapshot_release_state). */
     bool holds_settings;
 
-    /* True if other nodes cache the service's state. Output that reveals a write must then wait until no node can still
-     * serve the value that the write replaced (base_node/replica/settled_index.h). */
-    bool cached_remotely;
-
     /* --- The node. These hooks run on every node and must not change replicated state. */
 
     /* Initializes the service's private memory. Called once, before the node's first event. The replicas that were

@@ -23,7 +23,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/queue_node/queue_usage.h"
-#include "nodes/legacy/replay/transactions.h"
+#include "nodes/legacy/replay/script_entries.h"
 #include "nodes/doors/subscriptions/peer_subscriptions.h"
 #include "nodes/base_node/replica/recorded_levels.h"
 
@@ -87,7 +87,7 @@ const char *services_why_no_key_events(const struct node *n)
         return "keyspace notifications need CACHE_WRITE_POLICY=through, because writes to cached copies are not in the "
                "log";
     }
-    return cluster_uses_engine(n) ? NULL : engine_unavailable_text(n);
+    return NULL;
 }
 
 struct memory_limits services_memory_limits(struct node *n)
@@ -207,8 +207,7 @@ bool services_lease_confirms(struct node *n, const struct node_group *g, slice_t
     bool may_use = belongs_to(query, SERVICE_ENGINE)
                        ? engine_query_may_use_lease(query)
                        : belongs_to(query, SERVICE_CACHE) && cache_query_may_use_lease(query);
-    return may_use && g->may.grant_leases && g->cluster_version >= FEATURE_LEASE_READS &&
-           cacher_use_lease(cache_here(n)->cacher, g->id, g->term);
+    return may_use && g->may.grant_leases && cacher_use_lease(cache_here(n)->cacher, g->id, g->term);
 }
 
 bool services_write_is_retryable(slice_t payload)
@@ -216,9 +215,7 @@ bool services_write_is_retryable(slice_t payload)
     if (belongs_to(payload, SERVICE_ENGINE)) {
         return engine_batch_is_retryable(slice_of(payload.ptr + 1, payload.len - 1));
     }
-    return belongs_to(payload, SERVICE_CACHE)
-               ? cache_write_is_retryable(slice_of(payload.ptr + 1, payload.len - 1))
-               : belongs_to(payload, SERVICE_OLD_TRANSACTION) && legacy_transaction_is_retryable(payload);
+    return belongs_to(payload, SERVICE_CACHE);
 }
 
 enum write_chain services_write_chain(slice_t payload)
@@ -238,11 +235,7 @@ slice_t services_extend_write(struct node *n, const struct node_group *g, slice_
 
 bool services_register_session(struct node *n, struct request *r)
 {
-    if (belongs_to(buf_slice(&r->payload), SERVICE_ENGINE)) {
-        return engine_register_sessions(n, r);
-    }
-    bool is_txn = belongs_to(buf_slice(&r->payload), SERVICE_OLD_TRANSACTION);
-    return is_txn ? transaction_register_session(n, r) : route_attach(n, r);
+    return belongs_to(buf_slice(&r->payload), SERVICE_ENGINE) ? engine_register_sessions(n, r) : route_attach(n, r);
 }
 
 void services_request_failed(struct node *n, const struct request *r)
@@ -252,11 +245,8 @@ void services_request_failed(struct node *n, const struct request *r)
     }
 }
 
-void services_request_is_late(const struct node *n, struct request *r)
+void services_request_is_late(struct request *r)
 {
-    if (cluster_version_of(n, &n->groups[r->group]) < FEATURE_LATE_REQUESTS) {
-        return;
-    }
     if (belongs_to(buf_slice(&r->payload), SERVICE_LOCKS)) {
         locks_request_is_late(r);
     } else if (r->payload.ptr[0] == SERVICE_CLAIM) {
@@ -311,8 +301,7 @@ slice_t services_largest_topic(struct node *n, uint32_t database, bool by_disk)
     return queue_largest_topic(n, database, by_disk, &bytes);
 }
 
-const struct transaction_format *services_transaction_format(const struct node *n)
+const struct transaction_format *services_transaction_format(void)
 {
-    (void)n;
     return &ENGINE_TRANSACTIONS;
 }

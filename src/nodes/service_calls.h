@@ -197,7 +197,7 @@ void services_request_failed(struct node *n, const struct request *r);
 
 /* Reports that `r`, which is still waiting, is about to be resent although its group may have executed it and forgotten
  * the reply. The service marks it, so that the group refuses it unless it knows that this has not happened. */
-void services_request_is_late(const struct node *n, struct request *r);
+void services_request_is_late(struct request *r);
 
 /* Returns false if `r`, which has been resent, must be sent once more, because another copy of it could still have a
  * different result. The service may change the request and replace the result. */
@@ -258,8 +258,8 @@ uint64_t services_directory_streams(const struct node_group *g, uint32_t databas
 /* Returns the stored name of the database's topic with the most memory or disk on this node, or an empty slice. */
 slice_t services_largest_topic(struct node *n, uint32_t database, bool by_disk);
 
-/* Returns how EXEC encodes a transaction in this cluster. */
-const struct transaction_format *services_transaction_format(const struct node *n);
+/* Returns how EXEC encodes a transaction. */
+const struct transaction_format *services_transaction_format(void);
 
 /* --- Gateways (base_node/gateways/) */
 

@@ -1,6 +1,11 @@
 /* Two memories and the entries they are told; see memory_world.h. */
 #include "memory_world.h"
 
+#include "communication/resp.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
+#include "nodes/replicated/cluster_features.h"
+#include "utils/array.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -8,18 +13,33 @@ struct memory_world mem;
 
 struct cache_sm *mem_new(uint64_t hash_key, uint64_t memory_bytes)
 {
-    return cache_sm_new(&(struct cache_sm_options){.hash_key = hash_key, .own_key = hash_key * 77, .memory_bytes = memory_bytes, .dedup_ms = 1000, .dedup_count = 100});
+    struct cache_sm *m = cache_sm_new(&(struct cache_sm_options){.hash_key = hash_key, .own_key = hash_key * 77, .memory_bytes = memory_bytes, .dedup_ms = 1000, .dedup_count = 100});
+    if (mem.is_newest) {
+        cache_sm_set_version(m, CLUSTER_VERSION_NEWEST);
+    }
+    return m;
 }
 
-int mem_begin(void **state)
+static int begin(bool is_newest)
 {
-    (void)state;
-    mem = (struct memory_world){.now_ms = 1000};
+    mem = (struct memory_world){.now_ms = 1000, .is_newest = is_newest};
     for (int i = 0; i < 2; i++) {
         mem.sm[i] = mem_new(7 + (uint64_t)i, 0);
         cache_out_init(&mem.out[i]);
     }
     return 0;
+}
+
+int mem_begin(void **state)
+{
+    (void)state;
+    return begin(false);
+}
+
+int mem_begin_newest(void **state)
+{
+    (void)state;
+    return begin(true);
 }
 
 void mem_forget_log(void)
@@ -64,12 +84,95 @@ static void assert_same_out(void)
     }
 }
 
+/* --- Writes through cache_sm_store.h */
+
+static void store_op(struct cache_sm *m, uint64_t now_ms, slice_t key, slice_t op, unsigned flags, struct buf *reply)
+{
+    struct cache_item item;
+    struct store_position position;
+    struct cache_change change = {0};
+    size_t start = reply->len;
+    cache_sm_read(m, key, now_ms, &item, &position);
+    cache_op_run(op, &item, (struct cache_clock){now_ms, now_ms}, &change, reply);
+    item.exists = change.kind != CACHE_DELETE;
+    item.value = change.kind == CACHE_PUT ? buf_slice(&change.value) : item.exists ? item.value : SLICE_NONE;
+    item.expire_ms = item.exists ? change.expire_ms : 0;
+    item.guard = change.guarded ? change.guard : item.guard;
+    item.token = change.guarded ? change.token : item.token;
+    if (cache_op_ends_fill(op)) {
+        cache_sm_end_fill(m, key);
+    }
+    if (change.kind != CACHE_KEEP && cache_sm_write(m, key, &item, NULL, flags) == STORE_NO_MEMORY) {
+        reply->len = start;
+        resp_error(reply, "OOM", "command not allowed when used memory > 'maxmemory'.");
+    }
+    buf_fini(&change.value);
+}
+
+/* `multi` is CACHE_MULTI_FILL, CACHE_MULTI_ABANDON, or 0 for an operation of a batch. */
+static void store_command(struct cache_sm *m, uint64_t now_ms, uint8_t multi, slice_t key, slice_t op, struct buf *reply)
+{
+    struct reader r = reader_of(op);
+    uint64_t token = multi != 0 ? reader_u64(&r) : 0;
+    if (multi == CACHE_MULTI_ABANDON) {
+        bool holds = cache_sm_holds_fill(m, key, token);
+        if (holds) {
+            cache_sm_abandon_fill(m, key);
+        }
+        resp_int(reply, holds);
+    } else if (multi == 0 || cache_sm_may_fill(m, key, token, reply)) {
+        store_op(m, now_ms, key, reader_take(&r, reader_left(&r)), multi != 0 ? STORE_FILLED : 0, reply);
+    }
+}
+
+/* Appends the replies in the format of struct cache_out. */
+static void store_commands(struct cache_sm *m, uint64_t now_ms, uint8_t multi, struct reader r, struct buf *replies)
+{
+    reader_u64(&r);
+    uint32_t n = reader_u32(&r);
+    buf_put_u32(replies, n);
+    for (uint32_t i = 0; i < n; i++) {
+        slice_t key = reader_bytes(&r), op = reader_bytes(&r);
+        struct buf reply = {0};
+        struct cache_item item;
+        uint64_t before, version;
+        cache_sm_get(m, key, now_ms, &item, &before);
+        store_command(m, now_ms, multi, key, op, &reply);
+        cache_sm_get(m, key, now_ms, &item, &version);
+        buf_put_bytes(replies, buf_slice(&reply));
+        buf_put_u64(replies, before);
+        buf_put_u64(replies, multi != 0 && reply.ptr[0] == '-' ? 0 : version);
+        buf_put_u8(replies, item.exists);
+        buf_fini(&reply);
+    }
+}
+
+void mem_apply_to(struct cache_sm *m, uint64_t index, uint64_t now_ms, slice_t entry, struct cache_out *out)
+{
+    struct reader r = reader_of(entry);
+    uint8_t kind = reader_u8(&r);
+    reader_take(&r, 3 * sizeof(uint64_t));
+    uint8_t multi = kind == CACHE_ENTRY_ATOMIC ? reader_u8(&r) : 0;
+    bool clears = kind == CACHE_ENTRY_CLEAR && reader_done(&r);
+    cache_out_clear(out);
+    if (!mem.is_newest || !(kind == CACHE_ENTRY_BATCH || clears || multi == CACHE_MULTI_FILL || multi == CACHE_MULTI_ABANDON)) {
+        cache_sm_apply(m, index, now_ms, entry, out);
+        return;
+    }
+    cache_sm_begin(m, index, now_ms);
+    clears ? cache_sm_clear(m) : store_commands(m, now_ms, multi, r, &out->replies);
+    cache_sm_end(m);
+    for (struct cleared *keys; (keys = cache_sm_take_cleared(m)) != NULL;) {
+        cache_cleared_free(keys);
+    }
+    *array_push(out->results, out->n_results, out->cap_results) = (struct cache_result){.reply_len = (uint32_t)out->replies.len};
+}
+
 void mem_apply(void)
 {
     mem.index += 1 + prng_below(&mem.g, 2);
     for (int i = 0; i < 2; i++) {
-        cache_out_clear(&mem.out[i]);
-        cache_sm_apply(mem.sm[i], mem.index, mem.now_ms, buf_slice(&mem.entry), &mem.out[i]);
+        mem_apply_to(mem.sm[i], mem.index, mem.now_ms, buf_slice(&mem.entry), &mem.out[i]);
     }
     assert_same_out();
     assert_true(cache_sm_digest(mem.sm[0]) == cache_sm_digest(mem.sm[1]));

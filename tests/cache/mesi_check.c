@@ -250,9 +250,7 @@ static void check_key(struct world *w, uint8_t key)
 void world_check(struct world *w)
 {
     look_for_loss(w);
-    if (w->o.engine) {
-        engine_check(w);
-    }
+    engine_check(w);
     for (uint8_t key = 0; key < w->o.keys; key++) {
         check_key(w, key);
     }

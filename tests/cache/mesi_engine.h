@@ -1,5 +1,4 @@
-/* The write path of the command engine, for the scenarios that set world_options.engine. The other scenarios explore
- * the entries of older cluster versions. */
+/* Models the write path of the command engine. */
 #ifndef SYN_TESTS_MESI_ENGINE_H
 #define SYN_TESTS_MESI_ENGINE_H
 

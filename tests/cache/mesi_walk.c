@@ -350,9 +350,6 @@ static uint64_t digest_of(struct walk *k, const uint8_t *used)
 {
     uint64_t digest = world_digest(k->w);
     for (uint32_t i = 0; i < STEP_KINDS; i++) {
-        if (!k->s->o.engine && (i == STEP_SCRIPT || i == STEP_MIXED)) {
-            continue; /* Only the engine has these steps. */
-        }
         digest = digest * 31 + (i != STEP_DELIVER && i != STEP_APPLY ? used[i] : 0u);
     }
     digest = hash_u64(digest);

@@ -3,7 +3,6 @@
  * What a node does beside cachers and homes is here as cache_node/group_cache.c does it: a home begins when the log of its predecessors is applied, writes that were not
  * answered are asked again at the next home and done once, a command over several keys waits until nobody owns them. */
 #include "mesi_world.h"
-#include "nodes/legacy/replay/ops/cache_op.h"
 
 #include "arena.h"
 #include "mesi_engine.h"
@@ -12,39 +11,31 @@
 #include <stdlib.h>
 #include <string.h>
 
-static struct world *current; /* cache_op_run has no other way to it */
+struct line_op { uint8_t marker, flags, kind, value, key; };
 
-bool cache_op_valid(slice_t op)
+static struct line_op line_op_of(const struct world *w, const struct world_op *o)
 {
-    return op.len > 0;
+    uint8_t kind = !o->write ? 'R' : w->o.counts ? 'A' : 'W';
+    return (struct line_op){CACHER_COMMAND, kind == 'W' ? CACHER_COMMAND_OVERWRITES : 0, kind, o->value, o->key};
 }
 
-bool cache_op_peeks(slice_t op)
+static void run_command(void *arg, uint32_t group, slice_t bytes, const struct cache_item *in, struct cache_clock clock, struct cache_change *out, struct buf *reply)
 {
-    (void)op;
-    return false;
-}
-
-bool cache_op_overwrites(slice_t op)
-{
-    return op.ptr[0] == 'W';
-}
-
-void cache_op_run(slice_t op, const struct cache_item *in, struct cache_clock clock, struct cache_change *out, struct buf *reply)
-{
-    (void)clock;
+    (void)group, (void)clock;
+    const struct world_ref *r = arg;
+    const struct line_op *op = (const struct line_op *)bytes.ptr;
     uint8_t found = in->exists ? in->value.ptr[0] : 0;
     buf_clear(&out->value);
     out->kind = CACHE_KEEP;
     out->guarded = false;
     out->expire_ms = 0;
     buf_put_u8(reply, found);
-    if (op.ptr[0] == 'R') {
+    if (op->kind == 'R') {
         return;
     }
-    world_took(current, op.ptr[2], op.ptr[1], op.ptr[0] == 'A' ? found : OVER_ANY);
+    world_took(r->w, op->key, op->value, op->kind == 'A' ? found : OVER_ANY);
     out->kind = CACHE_PUT;
-    buf_put_u8(&out->value, op.ptr[1]);
+    buf_put_u8(&out->value, op->value);
 }
 
 void world_broken(struct world *w, const char *why)
@@ -153,7 +144,7 @@ static void on_write(void *arg, uint32_t group, slice_t key, slice_t op, uint64_
     struct world_ref *r = arg;
     struct world *w = r->w;
     struct world_write alone = {.kind = WRITE_BATCH, .node = r->number}, *write = w->in_turn ? &w->turn : &alone;
-    write->parts[write->n++] = (struct world_part){key_of(key), op.ptr[1], (uint8_t)cookie, false};
+    write->parts[write->n++] = (struct world_part){key_of(key), ((const struct line_op *)op.ptr)->value, (uint8_t)cookie, false};
     if (!w->in_turn) {
         bag_add_write(w, MSG_REQUEST, r->number, write);
     }
@@ -207,31 +198,6 @@ static void on_vouch(void *arg)
     }
 }
 
-static void on_release(void *arg, uint64_t ticket)
-{
-    struct world_ref *r = arg;
-    struct world *w = r->w;
-    for (uint32_t i = 0; leads(r) && i < w->n_waiting; i++) {
-        if (w->tickets[i] != ticket) {
-            continue;
-        }
-        struct world_write write = w->waiting[i];
-        w->n_waiting--;
-        memmove(&w->waiting[i], &w->waiting[i + 1], (w->n_waiting - i) * sizeof *w->waiting);
-        memmove(&w->tickets[i], &w->tickets[i + 1], (w->n_waiting - i) * sizeof *w->tickets);
-        for (uint32_t p = 0; p < write.n; p++) {
-            uint64_t seq = 0;
-            bool counted = write.kind != WRITE_CLEAR; /* FLUSHALL names no keys */
-            bool ours = counted && home_owned(w->homes[r->number], write.kind == WRITE_BATCH ? write.node + 1u : 0, key_name(write.parts[p].key), ticket, &seq);
-            write.ours[p] = ours && !write.repeated;
-            write.seq[p] = write.ours[p] ? seq : 0;
-        }
-        write.epoch = w->epoch;
-        bag_add_write(w, MSG_RESULT, write.node, &write);
-        return;
-    }
-}
-
 /* --- who there is */
 
 static void cacher_open(struct world *w, uint8_t node)
@@ -239,8 +205,7 @@ static void cacher_open(struct world *w, uint8_t node)
     w->cacher_refs[node] = (struct world_ref){w, node};
     struct cacher_options o = {.groups = 1, .hash_key = 1, .back = w->o.back, .lease_ms = WORLD_LEASE_MS, .flush_ms = 50000,
                                .short_lease_ms = w->o.short_leases ? WORLD_SHORT_LEASE_MS : 0, .first_txn = (uint64_t)w->lives[node] * 1000};
-    static const struct cacher_ops line_ops = {cache_op_run, cache_op_peeks, cache_op_overwrites};
-    struct cacher_io io = {.ops = &line_ops, .arg = &w->cacher_refs[node], .send = from_cacher, .reply = on_reply, .write = on_write};
+    struct cacher_io io = {.run_command = run_command, .arg = &w->cacher_refs[node], .send = from_cacher, .reply = on_reply, .write = on_write};
     w->tracks[node] = false;
     w->cachers[node] = cacher_new(&o, &io);
     cacher_clock(w->cachers[node], w->now_ms, w->now_ms);
@@ -258,11 +223,8 @@ static void home_open(struct world *w, uint8_t node)
     }
     w->home_refs[at] = (struct world_ref){w, (uint8_t)at};
     struct home_options o = {.epoch = ++w->epoch, .lease_ms = WORLD_LEASE_MS, .hash_key = 2, .back = w->o.back, .keys_max = w->o.directory};
-    struct home_io io = {&w->home_refs[at], from_home, lookup, on_flush, on_fence, on_hold, on_vouch, on_release, NULL, NULL, NULL, NULL, NULL};
-    if (w->o.engine) {
-        io.release = engine_release;
-        io.expiry_awaits = w->o.back ? NULL : engine_expiry_awaits;
-    }
+    struct home_io io = {&w->home_refs[at], from_home, lookup, on_flush, on_fence, on_hold, on_vouch, engine_release, NULL, NULL, NULL, NULL, NULL};
+    io.expiry_awaits = w->o.back ? NULL : engine_expiry_awaits;
     w->home_node[at] = node;
     w->homes[at] = home_new(&o, &io, w->now_ms, holders, n);
     for (uint32_t i = 0; i < n; i++) {
@@ -274,7 +236,6 @@ static void home_open(struct world *w, uint8_t node)
 struct world *world_open(const struct world_options *o)
 {
     struct world *w = arena_open(sizeof *w);
-    current = w;
     w->o = *o;
     w->now_ms = 1000000;
     for (uint8_t i = 0; i < o->nodes; i++) {
@@ -297,14 +258,14 @@ uint8_t op_new(struct world *w, uint8_t node, uint8_t key, bool write)
 
 static void op(struct world *w, uint8_t node, uint8_t key, bool write)
 {
-    if (write && w->o.engine && engine_bypasses_line(w, node, key)) {
+    if (write && !w->o.forces_lines && engine_bypasses_line(w, node, key)) {
         engine_write_declared(w, node, key);
         return;
     }
     uint8_t cookie = op_new(w, node, key, write);
-    uint8_t bytes[] = {!write ? 'R' : w->o.counts ? 'A' : 'W', w->ops[cookie].value, key};
+    struct line_op bytes = line_op_of(w, &w->ops[cookie]);
     cacher_clock(w->cachers[node], w->now_ms, w->now_ms);
-    cacher_op_at(w->cachers[node], cacher_place(w->cachers[node], 0, key_name(key)), key_name(key), slice_of(bytes, sizeof bytes), write ? CACHE_WRITES : CACHE_READS, cookie);
+    cacher_op_at(w->cachers[node], cacher_place(w->cachers[node], 0, key_name(key)), key_name(key), slice_of(&bytes, sizeof bytes), write ? CACHE_WRITES : CACHE_READS, cookie);
 }
 
 void world_read(struct world *w, uint8_t node, uint8_t key)
@@ -358,11 +319,11 @@ static void on_result(struct world *w, struct cacher *c, const struct world_writ
         if (!write->unsure && !write->refused) {
             world_acknowledged(w, o);
         }
-        uint8_t bytes[] = {w->o.counts ? 'A' : 'W', o->value, part->key};
+        struct line_op bytes = line_op_of(w, o);
         enum cacher_outcome out = write->unsure ? CACHER_UNSURE : write->refused ? CACHER_NOT_DONE : write->ours[p] ? CACHER_DONE_OWNED : CACHER_DONE;
         if (write->kind == WRITE_BATCH && !part->bypasses_line) {
             out = !write->refused && engine_shares_key(write, part) ? CACHER_UNSURE : out;
-            cacher_wrote(c, 0, key_name(part->key), slice_of(bytes, sizeof bytes), out, write->epoch, write->before[p], write->version, write->seq[p]);
+            cacher_wrote(c, 0, key_name(part->key), slice_of(&bytes, sizeof bytes), out, write->epoch, write->before[p], write->version, write->seq[p]);
         }
     }
 }
@@ -400,12 +361,7 @@ static bool on_request(struct world *w, const struct world_write *write)
     if (!all_settled(w, write)) {
         return false;
     }
-    if (w->o.engine) {
-        engine_proposed(w, h, write);
-    }
-    for (uint32_t p = 0; !w->o.engine && write->kind != WRITE_CLEAR && p < write->n; p++) {
-        home_proposed(h, write->kind == WRITE_BATCH ? write->node + 1u : 0, key_name(write->parts[p].key), w->ops[write->parts[p].cookie].version != 0);
-    }
+    engine_proposed(w, h, write);
     log_add(&w->home_refs[w->n_homes - 1], (struct world_log){.kind = LOG_WRITE, .node = write->node, .write = *write});
     return true;
 }
@@ -532,17 +488,7 @@ static void apply_write(struct world *w, struct home *h, struct world_write *wri
     syn_assert(w->n_waiting < WORLD_LOG);
     w->tickets[w->n_waiting] = ticket;
     w->waiting[w->n_waiting++] = *write;
-    if (w->o.engine) {
-        engine_applied(w, h, write);
-        return;
-    }
-    if (write->kind == WRITE_CLEAR) {
-        home_applied_all(h, UINT32_MAX, ticket);
-    }
-    for (uint32_t p = 0; write->kind != WRITE_CLEAR && p < write->n; p++) {
-        home_applied(h, key_name(write->parts[p].key), ticket);
-    }
-    home_close(h, ticket);
+    engine_applied(w, h, write);
 }
 
 static void apply_due(struct world *w, struct home *h, const struct world_log *e)
@@ -589,7 +535,7 @@ void world_apply(struct world *w)
         home_clock(home_now(w), w->now_ms);
         uint64_t index = w->index + 1;
         apply(w, home_now(w), &e);
-        if (w->o.engine && e.kind != LOG_WRITE) { /* The server does this in propose_due() of cache_service.c. */
+        if (e.kind != LOG_WRITE) { /* The server does this in propose_due() of cache_service.c. */
             engine_entry_applied(w, home_now(w), index);
         }
     }

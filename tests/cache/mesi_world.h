@@ -14,9 +14,9 @@ enum {
 /* A write on its way to memory: of one entry, so its parts have one version. */
 enum write_kind {
     WRITE_BATCH = 1, WRITE_JOINT, WRITE_CLEAR, /* ops of one node; a command over several keys; FLUSHALL: the last two are nobody's */
-    WRITE_SCRIPT,                              /* A script writes all keys without declaring them. Only the engine has it. */
+    WRITE_SCRIPT,                              /* A script writes all keys without declaring them. */
 };
-struct world_part { uint8_t key, value, cookie; bool bypasses_line; /* Only in a batch of the engine. */ };
+struct world_part { uint8_t key, value, cookie; bool bypasses_line; };
 struct world_write {
     uint8_t kind, node, n, repeated;
     struct world_part parts[WORLD_PARTS];
@@ -39,7 +39,7 @@ struct world_options {
     bool back;
     bool counts;                          /* writes look at the value they replace */
     bool short_leases;
-    bool engine;                          /* Writes take the path of the command engine (mesi_engine.h). */
+    bool forces_lines;                    /* A write uses its line even without a copy, as when the copy expires just after routing. */
     uint64_t directory;                   /* keys at most; 0: no bound */
 };
 

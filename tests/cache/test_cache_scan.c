@@ -129,10 +129,10 @@ static void small_slots_skip_the_gaps_of_a_table_but_no_cell(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_restored_machine_lists_the_same_pages, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(a_scan_visits_only_its_own_database, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(small_slots_skip_the_gaps_of_a_table_but_no_cell, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(only_the_requested_types_are_listed, mem_begin, mem_end),
+        MEM_TEST(a_restored_machine_lists_the_same_pages),
+        MEM_TEST(a_scan_visits_only_its_own_database),
+        MEM_TEST(small_slots_skip_the_gaps_of_a_table_but_no_cell),
+        MEM_TEST(only_the_requested_types_are_listed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

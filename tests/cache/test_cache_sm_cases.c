@@ -191,8 +191,6 @@ static void hold(uint32_t node, uint32_t lease_ms)
 static void test_each_holder_has_its_own_lease_limit(void **state)
 {
     (void)state;
-    cache_sm_set_version(mem.sm[0], FEATURE_ENGINE);
-    cache_sm_set_version(mem.sm[1], FEATURE_ENGINE);
     hold(7, 400);
     hold(3, 500);
     hold(5, 0);
@@ -273,7 +271,7 @@ static void test_bound_moves(void **state)
     set_value("b", 1, oom);
     set_value("a", 899, ":1\r\n");
     cache_sm_stats(mem.sm[0], &before);
-    cache_sm_snapshot_begin(mem.sm[0], 1 + (uint32_t)prng_below(&mem.g, 2));
+    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
     while (!cache_sm_snapshot_step(mem.sm[0], 100, &saved)) {
     }
     cache_sm_free(mem.sm[1]);
@@ -452,10 +450,10 @@ static void test_many_snapshots(void **state)
         if (i < 6) {
             mem_run_op(mem_key(i), FAKE_SET, 0, "x");
         }
-        cache_sm_snapshot_begin(mem.sm[0], 1 + (uint32_t)prng_below(&mem.g, 2));
+        cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
         cache_sm_snapshot_abort(mem.sm[0]);
     }
-    cache_sm_snapshot_begin(mem.sm[0], 1 + (uint32_t)prng_below(&mem.g, 2));
+    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
     while (!cache_sm_snapshot_step(mem.sm[0], 100, &saved)) {
     }
     assert_true(cache_sm_restore_piece(fresh, buf_slice(&saved)) && cache_sm_restore_end(fresh));
@@ -468,18 +466,18 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_damage, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_flush_guard, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_flush_outlives_expiry, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_floor, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_due_is_bounded, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_holders, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_each_holder_has_its_own_lease_limit, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_memory_bound, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_bound_moves, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_order, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_scan, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_databases, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_many_snapshots, mem_begin, mem_end),
+        MEM_TEST(test_flush_guard),
+        MEM_TEST(test_flush_outlives_expiry),
+        MEM_TEST(test_floor),
+        MEM_TEST(test_due_is_bounded),
+        MEM_TEST(test_holders),
+        cmocka_unit_test_setup_teardown(test_each_holder_has_its_own_lease_limit, mem_begin_newest, mem_end),
+        MEM_TEST(test_memory_bound),
+        MEM_TEST(test_bound_moves),
+        MEM_TEST(test_order),
+        MEM_TEST(test_scan),
+        MEM_TEST(test_databases),
+        MEM_TEST(test_many_snapshots),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

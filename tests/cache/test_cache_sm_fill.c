@@ -317,8 +317,7 @@ static struct cache_sm *restored(struct buf *saved)
     struct cache_out out;
     cache_out_init(&out);
     for (size_t i = 0; i < mem.n_since; i++) {
-        cache_out_clear(&out);
-        cache_sm_apply(m, mem.since[i].index, mem.since[i].now_ms, buf_slice(&mem.since[i].entry), &out);
+        mem_apply_to(m, mem.since[i].index, mem.since[i].now_ms, buf_slice(&mem.since[i].entry), &out);
     }
     cache_out_fini(&out);
     cache_sm_check(m);
@@ -341,7 +340,7 @@ static void test_model(void **state)
             stats();
         }
         if (!mem.logging && i % 50 == 0) {
-            cache_sm_snapshot_begin(mem.sm[0], 1 + (uint32_t)prng_below(&mem.g, 2));
+            cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
             mem.logging = true;
         } else if (mem.logging && cache_sm_snapshot_step(mem.sm[0], 64, &saved)) {
             mem.logging = false;
@@ -366,7 +365,7 @@ static void test_damaged_snapshot(void **state)
         right(mem_key(i + 20), FILL_MS);
     }
     assert_true(fill(mem_key(9), right(mem_key(9), FILL_MS)));
-    cache_sm_snapshot_begin(mem.sm[0], 1 + (uint32_t)prng_below(&mem.g, 2));
+    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
     while (!cache_sm_snapshot_step(mem.sm[0], 1000, &saved)) {
     }
     uint32_t whole = 0;
@@ -418,12 +417,11 @@ static void test_stale_of_existing_key(void **state)
 static void restore_second_replica(void)
 {
     struct buf saved = {0};
-    cache_sm_snapshot_begin(mem.sm[0], FEATURE_SLOW_FILLS);
+    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
     while (!cache_sm_snapshot_step(mem.sm[0], 1000, &saved)) {
     }
     cache_sm_free(mem.sm[1]);
     mem.sm[1] = mem_new(3, 0);
-    cache_sm_set_version(mem.sm[1], FEATURE_SLOW_FILLS);
     assert_true(cache_sm_restore_piece(mem.sm[1], buf_slice(&saved)) && cache_sm_restore_end(mem.sm[1]));
     assert_true(cache_sm_digest(mem.sm[1]) == cache_sm_digest(mem.sm[0]));
     buf_fini(&saved);
@@ -440,8 +438,6 @@ static void test_slow_fill(void **state)
 {
     (void)state;
     slice_t k = SLICE_LIT("k");
-    cache_sm_set_version(mem.sm[0], FEATURE_SLOW_FILLS);
-    cache_sm_set_version(mem.sm[1], FEATURE_SLOW_FILLS);
     uint64_t before_delete = expired_lease(k);
     mem_run_op(k, FAKE_DEL, 0, "");
     uint64_t first = expired_lease(k), second = expired_lease(k), third = expired_lease(k);
@@ -477,8 +473,6 @@ static void test_renewal(void **state)
 {
     (void)state;
     slice_t k = SLICE_LIT("k");
-    cache_sm_set_version(mem.sm[0], FEATURE_SLOW_FILLS);
-    cache_sm_set_version(mem.sm[1], FEATURE_SLOW_FILLS);
     uint64_t deleted = right(k, FILL_MS);
     mem_run_op(k, FAKE_DEL, 0, "");
     assert_false(renew(k, deleted, LONG));
@@ -507,7 +501,7 @@ static void test_renewal_during_snapshot(void **state)
         tokens[k] = right(mem_key(k), FILL_MS);
     }
     uint64_t digest = cache_sm_digest(mem.sm[0]), fill_ms = FILL_MS;
-    cache_sm_snapshot_begin(mem.sm[0], FEATURE_FILL_RENEWAL);
+    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
     do {
         uint32_t k = (uint32_t)(++fill_ms % KEYS);
         assert_true(renew(mem_key(k), tokens[k], fill_ms));
@@ -521,18 +515,18 @@ static void test_renewal_during_snapshot(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_one_has_it, mem_begin, mem_end),
+        MEM_TEST(test_one_has_it),
         cmocka_unit_test_setup_teardown(test_time, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_slow_fill, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_renewal, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_renewal_during_snapshot, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_given_up, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_ends, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_due_keeps_it, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_stale, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_bounds, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_damaged_snapshot, mem_begin, mem_end),
-        cmocka_unit_test_setup_teardown(test_stale_of_existing_key, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(test_slow_fill, mem_begin_newest, mem_end),
+        cmocka_unit_test_setup_teardown(test_renewal, mem_begin_newest, mem_end),
+        MEM_TEST(test_renewal_during_snapshot),
+        MEM_TEST(test_given_up),
+        MEM_TEST(test_ends),
+        MEM_TEST(test_due_keeps_it),
+        MEM_TEST(test_stale),
+        MEM_TEST(test_bounds),
+        MEM_TEST(test_damaged_snapshot),
+        MEM_TEST(test_stale_of_existing_key),
         cmocka_unit_test_setup_teardown(test_model, mem_begin, mem_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

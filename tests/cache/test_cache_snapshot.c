@@ -132,10 +132,10 @@ static void same_tables(void)
 static void a_snapshot_has_the_state_at_its_start(void **state)
 {
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
-        uint32_t version = 1 + (uint32_t)(seed % 2);
-        machine_version = version > 1 && seed % 3 > 0 ? CLUSTER_VERSION_NEWEST : version;
+        mem.is_newest = seed % 3 > 0;
+        machine_version = mem.is_newest ? CLUSTER_VERSION_NEWEST : FEATURE_BFT; /* PBFT still hashes such snapshots. */
         same_tables();
-        run_once(seed, version);
+        run_once(seed, machine_version);
         mem_end(state);
         mem_begin(state);
     }
@@ -156,8 +156,7 @@ static struct cache_out out;
 
 static void apply_one(struct cache_sm *m)
 {
-    cache_out_clear(&out);
-    cache_sm_apply(m, ++mem.index, mem.now_ms, buf_slice(&mem.entry), &out);
+    mem_apply_to(m, ++mem.index, mem.now_ms, buf_slice(&mem.entry), &out);
 }
 
 static void fill(struct cache_sm *m)

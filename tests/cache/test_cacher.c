@@ -1,8 +1,8 @@
 /* A cacher by itself, message by message. The table of its lines is walked by test_mesi.c; here are versions and times, which that leaves out. */
 #include "nodes/replicated/string_ops/cache_ops.h"
 #include "nodes/cache_node/coherence/cacher.h"
-#include "nodes/legacy/replay/ops/cache_op.h"
 
+#include "line_ops.h"
 #include "../utils/test.h"
 
 enum { EPOCH = 3, LEASE_MS = 10000, SHORT_MS = 2000, SENT_MAX = 64, FEW = 8 };
@@ -11,7 +11,7 @@ enum { EPOCH = 3, LEASE_MS = 10000, SHORT_MS = 2000, SENT_MAX = 64, FEW = 8 };
 static struct cache_msg sent[SENT_MAX]; /* slices are not kept */
 static uint32_t n_sent;
 static struct cacher *cacher;
-static struct buf replied, op, error;
+static struct buf replied, op;
 static uint64_t now_ms;
 
 static void send(void *arg, const struct cache_msg *m)
@@ -55,8 +55,7 @@ static void on_told(void *arg, uint32_t group, slice_t key, bool all)
 static int begin_with(bool back, uint32_t entries, uint64_t short_lease_ms)
 {
     struct cacher_options o = {.groups = 1, .back = back, .entries_max = entries, .lease_ms = LEASE_MS, .short_lease_ms = short_lease_ms, .flush_ms = 1000};
-    static const struct cacher_ops line_ops = {cache_op_run, cache_op_peeks, cache_op_overwrites};
-    struct cacher_io io = {.ops = &line_ops, .send = send, .reply = reply, .write = back ? never_write : on_write, .told = on_told};
+    struct cacher_io io = {.run_command = line_op_run, .send = send, .reply = reply, .write = back ? never_write : on_write, .told = on_told};
     cacher = cacher_new(&o, &io);
     n_sent = told_keys = told_all = writes = 0;
     now_ms = 1000;
@@ -94,24 +93,20 @@ static int end(void **state)
     cacher_free(cacher);
     buf_fini(&replied);
     buf_fini(&op);
-    buf_fini(&error);
     return 0;
 }
 
-static void run_on(slice_t key, const char *a, const char *b)
+static void run_on(slice_t key, enum line_op command, const char *value)
 {
-    const slice_t argv[] = {slice_str(a), key, slice_str(b != NULL ? b : "")};
-    enum cache_access access;
-    buf_clear(&op);
+    enum cache_access access = line_op_encode(&op, command, slice_str(value != NULL ? value : ""));
     buf_clear(&replied);
     buf_put_u8(&replied, 0);
-    assert_true(cache_op_encode(argv, b != NULL ? 3 : 2, &op, &access, &error));
     cacher_op_at(cacher, cacher_place(cacher, 0, key), key, buf_slice(&op), access, 1);
 }
 
-static void run(const char *a, const char *b)
+static void run(enum line_op command, const char *value)
 {
-    run_on(KEY, a, b);
+    run_on(KEY, command, value);
 }
 
 static const struct cache_msg *last(uint8_t kind)
@@ -141,18 +136,18 @@ static void test_a_write_where_nothing_is_has_a_new_version(void **state)
 {
     (void)state;
     uint64_t version;
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     lease();
     absent(CACHE_MSG_GETS, CACHE_GRANT_E, 1, 7);
     assert_string_equal((char *)replied.ptr, "_\r\n");
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_E);
-    run("SET", "v");
+    run(LINE_SET, "v");
     assert_string_equal((char *)replied.ptr, "");
     assert_non_null(last(CACHE_MSG_UPGR));
     absent(CACHE_MSG_UPGR, CACHE_GRANT_M, 2, 40000);
     assert_string_equal((char *)replied.ptr, "+OK\r\n");
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_M);
-    run("APPEND", "w"); /* there is a value now: it is written here */
+    run(LINE_APPEND, "w"); /* there is a value now: it is written here */
     assert_string_equal((char *)replied.ptr, ":2\r\n");
     assert_false(cacher_flush_all(cacher));
     assert_int_equal(last(CACHE_MSG_FLUSH)->version, 40000);
@@ -162,24 +157,24 @@ static void test_a_write_where_nothing_is_has_a_new_version(void **state)
 static void test_a_write_where_a_value_is_needs_no_message(void **state)
 {
     (void)state;
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     lease();
     struct cache_msg m = {.kind = CACHE_MSG_DATA, .grant = CACHE_GRANT_E, .epoch = EPOCH, .txn = last(CACHE_MSG_GETS)->txn, .seq = 1, .version = 7, .key = KEY,
                           .item = {.exists = true, .value = SLICE_LIT("v"), .expire_ms = 500}};
     cacher_on(cacher, &m);
     now_ms += 600;
     cacher_clock(cacher, now_ms, now_ms);
-    run("GETDEL", NULL);
+    run(LINE_GETDEL, NULL);
     assert_non_null(last(CACHE_MSG_GETX));
     absent(CACHE_MSG_GETX, CACHE_GRANT_M, 2, 9);
     assert_string_equal((char *)replied.ptr, "_\r\n");
     n_sent = 0;
     m.txn = 0;
-    run("SET", "x");
+    run(LINE_SET, "x");
     assert_non_null(last(CACHE_MSG_UPGR));
     absent(CACHE_MSG_UPGR, CACHE_GRANT_M, 3, 10);
     n_sent = 0;
-    run("SET", "y");
+    run(LINE_SET, "y");
     assert_string_equal((char *)replied.ptr, "+OK\r\n");
     assert_int_equal(n_sent, 0);
 }
@@ -200,13 +195,13 @@ static void test_a_lease_with_another_number_ends_the_lines_of_the_one_before(vo
     (void)state;
     uint64_t version;
     numbered(1);
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     absent(CACHE_MSG_GETS, CACHE_GRANT_S, 1, 7);
     numbered(1);
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_S);
     numbered(2);
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_I);
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     absent(CACHE_MSG_GETS, CACHE_GRANT_S, 2, 8);
     numbered(1); /* a late copy */
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_S);
@@ -238,7 +233,7 @@ static bool hits(void)
 static void read_under_a_short_lease(void)
 {
     short_grant(1, now_ms);
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     absent(CACHE_MSG_GETS, CACHE_GRANT_S, 2, 7);
     assert_true(hits());
 }
@@ -261,7 +256,7 @@ static void test_a_kept_line_answers_no_read(void **state)
     (void)state;
     read_under_a_short_lease();
     pass_time(SHORT_MS);
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     assert_string_equal((char *)replied.ptr, "");
     short_grant(1, now_ms);
     absent(CACHE_MSG_GETS, CACHE_GRANT_S, 3, 8);
@@ -295,7 +290,7 @@ static void test_a_slow_link_gets_full_leases_but_one_pause_does_not(void **stat
     }
     for (int late = 0; late < 3; late++) {
         pass_time(3 * SHORT_MS / 2);
-        run("GET", NULL);
+        run(LINE_GET, NULL);
         assert_int_equal(last(CACHE_MSG_LEASE)->version, 2 * SHORT_MS);
         doubled_grant(now_ms - 3 * SHORT_MS / 2);
         doubled_grant(now_ms - SHORT_MS);
@@ -303,7 +298,7 @@ static void test_a_slow_link_gets_full_leases_but_one_pause_does_not(void **stat
     pass_time(SHORT_MS / 2);
     assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
     pass_time(3 * LEASE_MS);
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
     lease();
     pass_time(LEASE_MS / 3);
@@ -313,7 +308,7 @@ static void test_a_slow_link_gets_full_leases_but_one_pause_does_not(void **stat
 static void test_a_grant_that_expired_on_its_way_is_followed_by_a_full_lease(void **state)
 {
     (void)state;
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     pass_time(SHORT_MS + 1);
     short_grant(1, now_ms - SHORT_MS - 1);
     pass_time(SHORT_MS / 4);
@@ -355,7 +350,7 @@ static void test_a_copy_that_nobody_awaits_is_not_requested_again(void **state)
 {
     (void)state;
     short_grant(1, now_ms);
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     assert_true(cacher_cancel(cacher, 1));
     n_sent = 0;
     pass_time(SHORT_MS);
@@ -373,7 +368,7 @@ static void test_a_copy_that_arrives_just_after_a_timeout_serves_the_retry(void 
 {
     (void)state;
     short_grant(1, now_ms);
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     assert_true(cacher_cancel(cacher, 1));
     absent(CACHE_MSG_GETS, CACHE_GRANT_S, 2, 7);
     assert_true(hits());
@@ -393,7 +388,7 @@ static uint32_t lease_requests_within(uint64_t ms)
 static void test_lease_requests_slow_down_until_the_home_changes(void **state)
 {
     (void)state;
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     assert_int_equal(lease_requests_within(100), 4);
     assert_int_equal(lease_requests_within(1000), 10);
     cacher_home_changed(cacher, 0);
@@ -472,12 +467,9 @@ static void test_another_home_ends_what_is_heard(void **state)
     assert_null(last(CACHE_MSG_NOTED));
 }
 
-static void wrote(const char *a, const char *b, uint64_t version, uint64_t seq)
+static void wrote(enum line_op command, const char *value, uint64_t version, uint64_t seq)
 {
-    const slice_t argv[] = {slice_str(a), KEY, slice_str(b)};
-    enum cache_access access;
-    buf_clear(&op);
-    assert_true(cache_op_encode(argv, 3, &op, &access, &error));
+    line_op_encode(&op, command, slice_str(value));
     cacher_wrote(cacher, 0, KEY, buf_slice(&op), CACHER_DONE_OWNED, EPOCH, version - 1, version, seq);
 }
 
@@ -485,21 +477,21 @@ static void wrote(const char *a, const char *b, uint64_t version, uint64_t seq)
 static void test_a_write_through_waits_for_the_read_before_it(void **state)
 {
     (void)state;
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     lease();
     absent(CACHE_MSG_GETS, CACHE_GRANT_E, 1, 7);
-    run("SET", "1");
-    run("SET", "2"); /* no read in between: with the first */
+    run(LINE_SET, "1");
+    run(LINE_SET, "2"); /* no read in between: with the first */
     assert_int_equal(writes, 2);
-    run("GET", NULL);
-    run("SET", "3");
-    run("GET", NULL);
+    run(LINE_GET, NULL);
+    run(LINE_SET, "3");
+    run(LINE_GET, NULL);
     assert_int_equal(writes, 2);
-    wrote("SET", "1", 8, 2);
-    wrote("SET", "2", 9, 3);
+    wrote(LINE_SET, "1", 8, 2);
+    wrote(LINE_SET, "2", 9, 3);
     assert_string_equal((char *)replied.ptr, "$1\r\n2\r\n");
     assert_int_equal(writes, 3);
-    wrote("SET", "3", 10, 4);
+    wrote(LINE_SET, "3", 10, 4);
     assert_string_equal((char *)replied.ptr, "$1\r\n3\r\n");
 }
 
@@ -508,14 +500,14 @@ static void test_what_refused_strings_is_no_base_for_a_write(void **state)
 {
     (void)state;
     uint64_t version;
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     lease();
     struct cache_msg m = {.kind = CACHE_MSG_DATA, .grant = CACHE_GRANT_E, .epoch = EPOCH, .txn = last(CACHE_MSG_GETS)->txn, .seq = 1, .version = 7, .key = KEY, .item = {.other = true}};
     cacher_on(cacher, &m);
     assert_true(reply_refuses_other(buf_slice(&replied)));
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     assert_true(reply_refuses_other(buf_slice(&replied)));
-    run("INCR", NULL);
+    run(LINE_APPEND, "1");
     cacher_wrote(cacher, 0, KEY, buf_slice(&op), CACHER_DONE_OWNED, EPOCH, 7, 8, 2);
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_I);
 }
@@ -525,7 +517,7 @@ static void test_a_read_waits_for_the_write_before_it(void **state)
 {
     (void)state;
     struct cache_item item;
-    run("SET", "1");
+    run(LINE_SET, "1");
     lease();
     absent(CACHE_MSG_GETX, CACHE_GRANT_M, 1, 7);
     now_ms += 1000;
@@ -533,10 +525,10 @@ static void test_a_read_waits_for_the_write_before_it(void **state)
     cacher_timers(cacher);
     assert_non_null(last(CACHE_MSG_FLUSH));
     assert_true(cacher_hit(cacher, cacher_place(cacher, 0, KEY), KEY, &item));
-    run("SET", "2");
+    run(LINE_SET, "2");
     assert_string_equal((char *)replied.ptr, "");
     assert_false(cacher_hit(cacher, cacher_place(cacher, 0, KEY), KEY, &item));
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     assert_string_equal((char *)replied.ptr, "");
     cacher_on(cacher, &(struct cache_msg){.kind = CACHE_MSG_FLUSHED, .epoch = EPOCH, .txn = last(CACHE_MSG_FLUSH)->txn, .version = 8, .key = KEY});
     assert_string_equal((char *)replied.ptr, "$1\r\n2\r\n");
@@ -547,16 +539,16 @@ static void test_an_old_value_is_for_no_read_behind_a_write(void **state)
 {
     (void)state;
     lease();
-    run("GET", NULL);
-    run("SET", "1");
-    run("GET", NULL);
+    run(LINE_GET, NULL);
+    run(LINE_SET, "1");
+    run(LINE_GET, NULL);
     const struct cache_msg *gets = last(CACHE_MSG_GETS);
     assert_non_null(gets);
     cacher_on(cacher, &(struct cache_msg){.kind = CACHE_MSG_INV, .epoch = EPOCH, .seq = 5, .key = KEY});
     buf_clear(&replied);
     absent(CACHE_MSG_GETS, CACHE_GRANT_S, 4, 7);
     assert_int_equal(writes, 1);
-    wrote("SET", "1", 8, 6);
+    wrote(LINE_SET, "1", 8, 6);
     assert_string_equal((char *)replied.ptr, "$1\r\n1\r\n");
 }
 
@@ -577,7 +569,7 @@ static void test_one_dirty_line_too_many_begins_one_flush(void **state)
     for (uint64_t i = 0; i <= FEW; i++) {
         char name[] = {'a' + (char)i, '\0'};
         slice_t key = slice_str(name);
-        run_on(key, "SET", "v");
+        run_on(key, LINE_SET, "v");
         struct cache_msg m = {.kind = CACHE_MSG_DATA, .grant = CACHE_GRANT_M, .epoch = EPOCH, .txn = last(CACHE_MSG_GETX)->txn, .seq = i + 1, .version = i, .key = key};
         cacher_on(cacher, &m);
         assert_string_equal((char *)replied.ptr, "+OK\r\n");
@@ -603,7 +595,7 @@ static void test_lines_that_are_dirty_for_nearly_as_long_are_flushed_together(vo
     const struct { uint64_t ms; const char *key; } writes_at[] = {{1000, "a"}, {1010, "b"}, {1100, "c"}};
     for (uint64_t i = 0; i < 3; i++) {
         at(writes_at[i].ms);
-        run_on(slice_str(writes_at[i].key), "SET", "v");
+        run_on(slice_str(writes_at[i].key), LINE_SET, "v");
         struct cache_msg m = {.kind = CACHE_MSG_DATA, .grant = CACHE_GRANT_M, .epoch = EPOCH, .txn = last(CACHE_MSG_GETX)->txn, .seq = i + 1, .version = i, .key = slice_str(writes_at[i].key)};
         cacher_on(cacher, &m);
     }
@@ -620,7 +612,7 @@ static void test_an_answer_to_another_question_is_refused(void **state)
 {
     (void)state;
     uint64_t version;
-    run("GET", NULL);
+    run(LINE_GET, NULL);
     lease();
     struct cache_msg m = {.kind = CACHE_MSG_DATA, .grant = CACHE_GRANT_M, .epoch = EPOCH, .txn = last(CACHE_MSG_GETS)->txn, .seq = 1, .version = 7, .key = KEY};
     assert_false(cacher_on(cacher, &m));
@@ -629,7 +621,7 @@ static void test_an_answer_to_another_question_is_refused(void **state)
     assert_true(cacher_on(cacher, &m));
     assert_true(cacher_on(cacher, &m)); /* a copy */
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_E);
-    run("SET", "v");
+    run(LINE_SET, "v");
     m.txn = last(CACHE_MSG_UPGR)->txn;
     assert_false(cacher_on(cacher, &m));
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_SM);
@@ -641,9 +633,7 @@ static void test_many_waiting_reads_are_cancelled(void **state)
 {
     (void)state;
     enum { READS = 400 * 1000 };
-    const slice_t argv[] = {SLICE_LIT("GET"), KEY};
-    enum cache_access access;
-    assert_true(cache_op_encode(argv, 2, &op, &access, &error));
+    enum cache_access access = line_op_encode(&op, LINE_GET, SLICE_NONE);
     for (uint64_t cookie = 1; cookie <= READS; cookie++) {
         cacher_op_at(cacher, cacher_place(cacher, 0, KEY), KEY, buf_slice(&op), access, cookie);
     }

@@ -14,16 +14,15 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define W(n, k) {.nodes = n, .keys = k, .counts = true}
+#define W(n, k) {.nodes = n, .keys = k, .counts = true, .forces_lines = true}
 #define B(n, k) {.nodes = n, .keys = k, .back = true, .counts = true}
-#define OVER(n, k) {.nodes = n, .keys = k} /* writes do not look at what they replace */
-#define SHORT(n, k) {.nodes = n, .keys = k, .short_leases = true} /* the same, with short leases */
-#define WD(n, k, d) {.nodes = n, .keys = k, .counts = true, .directory = d}
+#define OVER(n, k) {.nodes = n, .keys = k, .forces_lines = true} /* writes do not look at what they replace */
+#define SHORT(n, k) {.nodes = n, .keys = k, .short_leases = true, .forces_lines = true} /* the same, with short leases */
+#define WD(n, k, d) {.nodes = n, .keys = k, .counts = true, .directory = d, .forces_lines = true}
 #define BD(n, k, d) {.nodes = n, .keys = k, .back = true, .counts = true, .directory = d}
-#define ENGINE(n, k) {.nodes = n, .keys = k, .counts = true, .engine = true}
-#define ENGINE_BACK(n, k) {.nodes = n, .keys = k, .back = true, .counts = true, .engine = true}
-#define ENGINE_SHORT(n, k) {.nodes = n, .keys = k, .short_leases = true, .engine = true}
-#define ENGINE_DIRECTORY(n, k, d) {.nodes = n, .keys = k, .counts = true, .engine = true, .directory = d}
+#define ENGINE(n, k) {.nodes = n, .keys = k, .counts = true}
+#define ENGINE_SHORT(n, k) {.nodes = n, .keys = k, .short_leases = true}
+#define ENGINE_DIRECTORY(n, k, d) {.nodes = n, .keys = k, .counts = true, .directory = d}
 #define R [STEP_READ]
 #define WR [STEP_WRITE]
 #define DUP [STEP_DOUBLE]
@@ -122,7 +121,7 @@ static const struct scenario all[] = {
     {"through 2x2: all faults", W(2, 2), W2, ALL_FAULTS, 30000, 0},
     {"back 3x1: all faults", B(3, 1), B3, ALL_FAULTS, 30000, 0},
     {"back 2x2: all faults", B(2, 2), B2, ALL_FAULTS, 30000, 0},
-    /* The scenarios above write with the entries of older cluster versions, and those below with the command engine. */
+    /* Above, every write goes through its line. Below, the engine sends a write past the line unless the node has a copy. */
     {"engine 3x1: from nothing", ENGINE(3, 1), "", {R = 1, WR = 1}, 20000, 0},
     {"engine 3x1: two writes, a read", ENGINE(3, 1), W3, {R = 1, WR = 2}, 20000, 0},
     {"engine 3x1: an owner, two reads, a write", ENGINE(3, 1), OWNED3, {R = 2, WR = 1}, 20000, 0},
@@ -147,8 +146,8 @@ static const struct scenario all[] = {
     {"engine 2x2: a command over both keys", ENGINE(2, 2), W2, {R = 2, JOINT = 1}, 20000, 0},
     {"engine 2x2: FLUSHALL", ENGINE(2, 2), W2, {R = 1, WR = 1, CLEAR = 1}, 20000, 0},
     {"engine 2x2: a directory of one", ENGINE_DIRECTORY(2, 2, 1), W2, {R = 2, WR = 1}, 20000, 0},
-    {"engine back 2x1: a command is resent", ENGINE_BACK(2, 1), B2, {R = 1, JOINT = 1, AGAIN = 1}, 20000, 0},
-    {"engine back 2x2: a command over both keys", ENGINE_BACK(2, 2), B2, {R = 1, WR = 1, JOINT = 1}, 20000, 0},
+    {"back 2x1: a command is resent", B(2, 1), B2, {R = 1, JOINT = 1, AGAIN = 1}, 20000, 0},
+    {"back 2x2: a command over both keys", B(2, 2), B2, {R = 1, WR = 1, JOINT = 1}, 20000, 0},
     {"engine 3x1: all faults", ENGINE(3, 1), OWNED3, ALL_FAULTS, 20000, 0},
     {"engine 2x2: all faults", ENGINE(2, 2), W2, ALL_FAULTS, 20000, 0},
 };

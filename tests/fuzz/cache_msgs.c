@@ -1,8 +1,7 @@
 /* libFuzzer: messages between cachers and homes. The first byte chooses: bytes as a peer's frame has them, which what is taken must be written from again; or
  * messages of any sense, made from the input, to a cacher that has ops under way and to a home that has transactions. Whatever a peer says, both stay whole. */
-#include "nodes/cache_node/coherence/cacher.h"
+#include "../cache/line_ops.h"
 #include "nodes/cache_node/coherence/home.h"
-#include "nodes/legacy/replay/ops/cache_op.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 
@@ -83,8 +82,7 @@ static void begin(bool back)
 {
     static const node_id_t holders[] = {1, 2};
     struct cacher_options co = {.groups = 1, .back = back, .entries_max = 3, .lease_ms = 1000, .flush_ms = 500, .first_txn = 1};
-    static const struct cacher_ops line_ops = {cache_op_run, cache_op_peeks, cache_op_overwrites};
-    struct cacher_io ci = {.ops = &line_ops, .send = cacher_send, .reply = on_reply, .write = on_write};
+    struct cacher_io ci = {.run_command = line_op_run, .send = cacher_send, .reply = on_reply, .write = on_write};
     struct home_options ho = {.epoch = EPOCH, .lease_ms = 1000, .back = back, .keys_max = 3};
     struct home_io hi = {.send = home_send, .lookup = lookup, .flush = flush, .fence = fence, .hold = hold, .vouch = vouch, .release = release, .written = on_written};
     hi.filling = back ? filling : NULL;
@@ -102,16 +100,12 @@ static void begin(bool back)
 
 static void command(struct reader *r, uint64_t cookie)
 {
-    static const char *const names[] = {"GET", "INCR", "DEL", "PERSIST"};
-    slice_t name = slice_str(names[reader_u8(r) % 4]);
-    slice_t argv[] = {name, key_of(reader_u8(r))};
-    struct buf op = {0}, error = {0};
-    enum cache_access access;
-    if (cache_op_encode(argv, 2, &op, &access, &error)) {
-        cacher_op_at(cacher, cacher_place(cacher, 0, argv[1]), argv[1], buf_slice(&op), access, cookie);
-    }
+    static const enum line_op commands[] = {LINE_GET, LINE_APPEND, LINE_GETDEL, LINE_PERSIST};
+    struct buf op = {0};
+    enum cache_access access = line_op_encode(&op, commands[reader_u8(r) % 4], SLICE_LIT("1"));
+    slice_t key = key_of(reader_u8(r));
+    cacher_op_at(cacher, cacher_place(cacher, 0, key), key, buf_slice(&op), access, cookie);
     buf_fini(&op);
-    buf_fini(&error);
 }
 
 static void end_write(struct reader *r)
@@ -120,15 +114,12 @@ static void end_write(struct reader *r)
         return;
     }
     slice_t key = key_of(written.ptr[0]);
-    slice_t argv[] = {SLICE_LIT("INCR"), key};
-    struct buf op = {0}, error = {0};
-    enum cache_access access;
+    struct buf op = {0};
     buf_consume(&written, 1);
-    syn_assert(cache_op_encode(argv, 2, &op, &access, &error));
+    line_op_encode(&op, LINE_APPEND, SLICE_LIT("1"));
     uint8_t how = reader_u8(r);
     cacher_wrote(cacher, 0, key, buf_slice(&op), (enum cacher_outcome)(how % 4), EPOCH, how / 4 % 8, how / 32, reader_u8(r));
     buf_fini(&op);
-    buf_fini(&error);
 }
 
 /* A message with any numbers; often those that fit. */

@@ -28,7 +28,7 @@ fuzz_targets = {
   'backup_restore' : [io_dep, fast_start_dep, wraps['backup_restore']],
   'binary_formats' : [fuzz_node_dep, fake_host_dep, tls_dep],
   'cache_memory' : [cache_dep, cache_ops_dep],
-  'cache_msgs' : [cache_dep, cache_ops_dep],
+  'cache_msgs' : [cache_dep],
   'cache_ops' : [cache_ops_dep],
   'cli_replies' : [cli_dep, jansson_dep, declare_dependency(sources : files('library_calls.c') + library_call_files), wraps['cli_replies']],
   'client_commands' : [fuzz_node_dep, client_dep],

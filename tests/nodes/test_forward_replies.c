@@ -9,7 +9,6 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/cache_node/cache_reply_format.h"
 #include "nodes/cache_node/cache_sim_probes.h"
-#include "nodes/legacy/replay/cache_writes.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_reply_format.h"
 #include "utils/prng.h"
@@ -139,7 +138,7 @@ static struct reply_format form_of(const struct peer_forward *f)
     case SERVICE_TOPICS:
         return queue_reply_format_of(QUEUE_REQUEST_TOPICS, op);
     case SERVICE_CACHE:
-        return !query && cache_entry_is_legacy(op) ? legacy_reply_format(op) : cache_reply_format(query, op);
+        return cache_reply_format(query, op);
     default:
         return (struct reply_format){0};
     }

@@ -1,6 +1,6 @@
 /* Tests transactions on four PBFT nodes: clients at every node, and a Byzantine node that replays or alters other
- * nodes' transactions in the format of cluster version 7. test_forged_batches.c forges the batches of later versions.
- */
+ * nodes' transactions in the format of cluster version 7, which replicas still apply. test_forged_batches.c forges the
+ * batches of later versions. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -8,6 +8,8 @@
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/queue_sim_probes.h"
+#include "nodes/replicated/engine/received_batch.h"
+#include "nodes/legacy/replay/cache_entries.h"
 #include "nodes/legacy/replay/transactions.h"
 
 #include <setjmp.h>
@@ -28,19 +30,13 @@ enum {
 #define has(text, part) assert_non_null(strstr(text, part))
 #define has_not(text, part) assert_null(strstr(text, part))
 
-static void before_engine(int n, struct node_options *options)
+static struct four *start(void)
 {
-    (void)n;
-    options->version_max = FEATURE_ENGINE - 1;
-}
-
-static struct four *start(void (*configure)(int n, struct node_options *options))
-{
-    struct four *f = four_start_with(configure);
-    for (int i = 0; i < 100 && four_node(f, 0)->cluster_version < FEATURE_BFT_TRANSACTIONS; i++) {
+    struct four *f = four_start_with(NULL);
+    for (int i = 0; i < 100 && four_node(f, 0)->cluster_version < CLUSTER_VERSION_NEWEST; i++) {
         four_run(f, 100);
     }
-    assert_true(four_node(f, 0)->cluster_version >= FEATURE_BFT_TRANSACTIONS);
+    assert_true(four_node(f, 0)->cluster_version >= CLUSTER_VERSION_NEWEST);
     return f;
 }
 
@@ -80,7 +76,7 @@ static uint64_t lock_id(const char *reply)
 
 static void clients_at_every_node(void **state)
 {
-    struct four *f = *state = start(NULL);
+    struct four *f = *state = start();
     char line[256];
     for (int i = 0; i < FOUR; i++) {
         snprintf(line, sizeof line, "*3\r\n:%d\r\n+OK\r\n$1\r\n%d\r\n", i + 1, i);
@@ -113,32 +109,64 @@ static void clients_at_every_node(void **state)
 /* A restarted node catches up with the transactions that it missed, and applies none twice. */
 static void a_node_that_restarts(void **state)
 {
-    struct four *f = *state = start(NULL);
+    struct four *f = *state = start();
     has(run_transaction(f, 0, "INCR n\r\nINCR n"), ":2");
     four_kill(f, 2);
     has(run_transaction(f, 1, "INCR n\r\nINCR n"), ":4");
     four_restart(f, 2);
     four_run(f, 3000);
     has(run_transaction(f, 2, "INCR n\r\nGET n"), "$1\r\n5");
-    /* Only the command engine lets a script use a key that it has not declared. */
     has(four_ask(f, 2, 0, "EVAL \"return redis.call('INCR', 'n')\" 0"), ":6");
     assert_agreement_and_stop(f);
 }
 
 /* --- A Byzantine node */
 
+/* The parts of a transaction by service, each without its first byte. */
 struct copied {
-    struct buf op; /* The first transaction applied since the buffer was cleared. */
+    struct buf parts[SERVICE_IDS];
 };
 
+static void copied_clear(struct copied *c)
+{
+    for (uint32_t id = 0; id < SERVICE_IDS; id++) {
+        buf_fini(&c->parts[id]);
+    }
+}
+
+/* Keeps the lock and queue parts of a batch, which have the same format in an old transaction. */
 static void copy(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)index, (void)term, (void)digest;
     struct copied *c = arg;
-    if (c->op.len == 0 && payload.len > ENTRY_TIME_BYTES + 1 &&
-        payload.ptr[ENTRY_TIME_BYTES] == SERVICE_OLD_TRANSACTION) {
-        buf_append(&c->op, payload.ptr + ENTRY_TIME_BYTES + 1, payload.len - ENTRY_TIME_BYTES - 1);
+    struct batch b;
+    struct buf request = {0};
+    slice_t entry = slice_of(payload.ptr + ENTRY_TIME_BYTES, payload.len - ENTRY_TIME_BYTES);
+    if (payload.len <= ENTRY_TIME_BYTES || entry.ptr[0] != SERVICE_ENGINE ||
+        !batch_decode_head(batch_operation(entry), &b)) {
+        return;
     }
+    for (uint8_t id = 0; id < SERVICE_IDS; id++) {
+        if (c->parts[id].len == 0 && batch_service_request(&b, id, &request)) {
+            buf_append_slice(&c->parts[id], batch_operation(buf_slice(&request)));
+        }
+    }
+    buf_fini(&request);
+}
+
+/* Adds a part for the cache that increments the key n. */
+static void add_increment(struct copied *c)
+{
+    const slice_t argv[] = {SLICE_LIT("INCR"), SLICE_LIT("n")};
+    struct buf *part = &c->parts[SERVICE_CACHE], op = {0}, error = {0};
+    enum cache_access access;
+    assert_true(cache_op_encode(argv, 2, &op, &access, &error));
+    cache_put_head(part, CACHE_ENTRY_ATOMIC, (struct request_id){0}, 0);
+    buf_put_u8(part, CACHE_MULTI_TXN);
+    buf_put_u64(part, 0);
+    buf_put_u32(part, 1);
+    cache_put_op(part, argv[1], buf_slice(&op));
+    buf_fini(&op);
 }
 
 /* Describes a forged copy of a transaction. It is proposed under `origin`, and the u64 at offset `at` in the part for
@@ -150,39 +178,46 @@ struct lie {
     uint64_t number;
 };
 
-static void forge(struct four *f, const struct copied *c, struct lie lie, bool refused)
+static void put_transaction(struct buf *out, const struct copied *c, struct lie lie)
 {
-    struct buf all[SERVICE_IDS] = {0}, op = {0};
-    struct transaction_entry t;
-    assert_true(transaction_decode(buf_slice(&c->op), &t));
-    for (uint32_t i = 0; i < t.n; i++) {
-        uint8_t id = t.parts[i].payload.ptr[0];
-        buf_append_slice(&all[id], transaction_part_op(&t.parts[i]));
+    buf_put_u8(out, SERVICE_OLD_TRANSACTION);
+    request_id_put(out, (struct request_id){lie.origin, 1000000});
+    buf_put_u64(out, 0);
+    for (uint8_t id = 0; id < SERVICE_IDS; id++) {
+        const struct buf *part = &c->parts[id];
+        if (part->len == 0) {
+            continue;
+        }
+        buf_put_u32(out, (uint32_t)part->len + 1);
+        buf_put_u8(out, id);
+        buf_append_slice(out, buf_slice(part));
         if (id == lie.service) {
-            assert_true(all[id].len >= lie.at + 8);
-            le64_put(all[id].ptr + lie.at, lie.number);
+            assert_true(part->len >= lie.at + 8);
+            le64_put(out->ptr + out->len - part->len + lie.at, lie.number);
         }
     }
-    buf_put_u8(&op, SERVICE_OLD_TRANSACTION);
-    transaction_encode(&op, (struct request_id){lie.origin, 1000000}, 0, all);
+}
+
+static void forge(struct four *f, const struct copied *c, struct lie lie, bool refused)
+{
+    struct buf op = {0};
+    put_transaction(&op, c, lie);
     uint64_t before = metrics_get_at(&four_node(f, 1)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY);
     four_forge(f, LIAR, buf_slice(&op));
     four_run(f, 100);
     assert_int_equal(metrics_get_at(&four_node(f, 1)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY), before + refused);
-    for (uint32_t i = 0; i < SERVICE_IDS; i++) {
-        buf_fini(&all[i]);
-    }
     buf_fini(&op);
 }
 
 static void forged_transactions(void **state)
 {
-    struct four *f = *state = start(before_engine);
+    struct four *f = *state = start();
     struct copied c = {0};
     struct node_observer o = {.arg = &c, .applied = copy};
     node_observe(four_node(f, LIAR), &o);
     uint64_t liar = four_node(f, LIAR)->origin, honest = four_node(f, 1)->origin;
     has(run_transaction(f, 1, "INCR n"), ":1");
+    add_increment(&c);
     forge(f, &c, (struct lie){.origin = honest}, true);
     forge(f, &c, (struct lie){.origin = 0}, true);
     /* If a forged request ID were accepted, the reply would go to the client of node 1 whose request has that ID. */
@@ -195,42 +230,44 @@ static void forged_transactions(void **state)
     forge(f, &c, (struct lie){.origin = liar}, false);
     has(four_ask(f, 0, 0, "GET n"), "2");
 
-    buf_clear(&c.op);
+    copied_clear(&c);
     has(run_transaction(f, 1, "LOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"), "ann");
     forge(f, &c, (struct lie){liar, SERVICE_LOCKS, LOCK_REQ_AT, honest}, true);
     forge(f, &c, (struct lie){.origin = liar}, true); /* The lock operation inside still has the other node's origin. */
     has(four_ask(f, 0, 0, "QUEUE.CREATE t PARTITIONS 1"), "+OK");
-    buf_clear(&c.op);
+    copied_clear(&c);
     has(run_transaction(f, 1, "QUEUE.PUBLISH t one"), "t:0:0");
     forge(f, &c, (struct lie){.origin = liar}, true);
     forge(f, &c, (struct lie){liar, SERVICE_QUEUE, QUEUE_REQ_AT, liar}, false);
     has(run_transaction(f, 0, "QUEUE.PUBLISH t two"), "t:0:2");
     node_observe(four_node(f, LIAR), NULL);
-    buf_fini(&c.op);
+    copied_clear(&c);
     assert_agreement_and_stop(f);
 }
 
 /* The Byzantine node proposes copies of a transaction that are truncated or have one byte inverted. */
 static void damaged_transactions(void **state)
 {
-    struct four *f = *state = start(before_engine);
+    struct four *f = *state = start();
     struct copied c = {0};
     struct node_observer o = {.arg = &c, .applied = copy};
     node_observe(four_node(f, LIAR), &o);
     has(run_transaction(f, LIAR, "INCR n\r\nLOCK.INFO l\r\nLOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"), ":1");
-    assert_true(c.op.len > 0);
-    struct buf op = {0};
-    for (size_t at = 0; at < c.op.len; at++) {
+    assert_true(c.parts[SERVICE_LOCKS].len > 0);
+    add_increment(&c);
+    struct buf whole = {0}, op = {0};
+    put_transaction(&whole, &c, (struct lie){.origin = four_node(f, LIAR)->origin});
+    for (size_t at = 0; at + 1 < whole.len; at++) {
         buf_clear(&op);
-        buf_put_u8(&op, SERVICE_OLD_TRANSACTION);
-        buf_append_slice(&op, at % 2 == 0 ? buf_slice(&c.op) : slice_of(c.op.ptr, at));
+        buf_append(&op, whole.ptr, at % 2 == 0 ? whole.len : 1 + at);
         op.ptr[at % 2 == 0 ? 1 + at : at] ^= 0xff;
         four_forge(f, LIAR, buf_slice(&op));
         four_run(f, 5);
     }
     buf_fini(&op);
+    buf_fini(&whole);
     node_observe(four_node(f, LIAR), NULL);
-    buf_fini(&c.op);
+    copied_clear(&c);
     has(run_transaction(f, 0, "SET k v\r\nGET k"), "$1\r\nv");
     assert_agreement_and_stop(f);
 }

@@ -398,7 +398,7 @@ static void route_again(struct node *n, struct request *r)
             request_expire(n, r);
             return;
         }
-        services_request_is_late(n, r); /* A request whose wait has not ended must outlast leaders. */
+        services_request_is_late(r); /* A request whose wait has not ended must outlast leaders. */
     }
     if (r->state == REQUEST_PARKED) {
         n->n_parked--;

@@ -15,7 +15,7 @@
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/host/stream_links.h"
 #include "nodes/legacy/replay/cache_txn_ops.h"
-#include "nodes/legacy/replay/cache_writes.h"
+#include "nodes/legacy/replay/script_entries.h"
 #include "nodes/legacy/replay/other_types.h"
 #include "nodes/legacy/replay/script_calls.h"
 #include "lua/scripts.h"
@@ -219,7 +219,7 @@ static void close_replica(struct node *n, struct node_group *g)
     buf_fini(&q->proposed);
     buf_fini(&q->written);
     buf_fini(&q->rights_asked);
-    *q = (struct group_cache){.batch = q->batch};
+    *q = (struct group_cache){0};
 }
 
 void cache_home_moved(struct node *n, struct node_group *g)
@@ -267,9 +267,6 @@ static slice_t operation(slice_t payload)
 static enum space_need space_needed(slice_t payload)
 {
     slice_t op = operation(payload);
-    if (cache_entry_is_legacy(op)) {
-        return legacy_write_space_needed(op);
-    }
     uint8_t kind = op.len > 0 ? op.ptr[0] : 0;
     return kind == CACHE_ENTRY_DUE || kind == CACHE_ENTRY_UNHOLD || kind == CACHE_ENTRY_UNFILL ? SPACE_FREES
                                                                                                : SPACE_CONSUMES;
@@ -277,7 +274,7 @@ static enum space_need space_needed(slice_t payload)
 
 static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
-    if (!cache_entry_is_legacy(e->op) || !legacy_skip_script(n, g, e)) {
+    if (!cache_entry_is_legacy(e->op) || !legacy_skips_script(g, e->op)) {
         cache_apply(n, g, e);
     }
 }
@@ -289,9 +286,7 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
                             enum forward_status *st)
 {
     bool is_part = a->payload.len > 1 && a->payload.ptr[1] == CACHE_ENTRY_PART;
-    slice_t op = operation(a->payload);
-    if ((cache_entry_is_legacy(op) && script_budget_defers(g, op)) ||
-        (is_part && group_cache(g)->eviction.holds_writes)) {
+    if (is_part && group_cache(g)->eviction.holds_writes) {
         *st = FORWARD_NOT_READY;
         return true;
     }
@@ -306,7 +301,7 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
 static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
 {
     if (!cache_here(n)->is_bft) {
-        cache_proposed(n, g, a->from, a->payload);
+        cache_proposed(n, g, a->payload);
     }
 }
 
@@ -345,10 +340,8 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     }
     bool lists_keys =
         rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_COUNT);
-    /* The client's node may have learned of the upgrade before this one. */
-    bool upgraded = cluster_uses_engine(n) || cache_query_is_engine_listing(operation(buf_slice(&rd->query)));
     if (must_settle(n, g, operation(buf_slice(&rd->query))) || must_recall(n, g, operation(buf_slice(&rd->query))) ||
-        (lists_keys && upgraded && streams_await_adoption(g))) {
+        (lists_keys && streams_await_adoption(g))) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }
@@ -375,19 +368,14 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
 
 bool cache_query_may_use_lease(slice_t query)
 {
-    return query.len > 1 && (query.ptr[1] == CACHE_QUERY_WATCH || query.ptr[1] == CACHE_QUERY_CHANGES ||
-                             cache_query_is_engine_listing(operation(query)));
+    uint8_t kind = query.len > 1 ? query.ptr[1] : 0;
+    return kind == CACHE_QUERY_WATCH || kind == CACHE_QUERY_CHANGES || kind == CACHE_QUERY_SCAN ||
+           kind == CACHE_QUERY_COUNT;
 }
 
 static struct reply_format reply_format(bool query, slice_t request)
 {
-    slice_t op = operation(request);
-    return !query && cache_entry_is_legacy(op) ? legacy_reply_format(op) : cache_reply_format(query, op);
-}
-
-bool cache_write_is_retryable(slice_t op)
-{
-    return op.len == 0 || op.ptr[0] != CACHE_ENTRY_BATCH;
+    return cache_reply_format(query, operation(request));
 }
 
 static bool authorize(const struct node_group *g, const struct applied_op *e)
@@ -406,7 +394,6 @@ const struct service CACHE_SERVICE = {
     .views = {&CACHE_VIEW},
     .txn_ops = &CACHE_TXN_OPS,
     .any_first_byte = true,
-    .cached_remotely = true,
     .node_bytes = sizeof(struct node_cache),
     .group_bytes = sizeof(struct group_cache),
     .open = cacher_open,

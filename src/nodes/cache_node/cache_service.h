@@ -35,8 +35,4 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query);
  * begins with the service ID. */
 bool cache_query_may_use_lease(slice_t query);
 
-/* Returns true if a leader that answers this operation with FORWARD_NOT_READY may only be waiting, for example for
- * other nodes to give up the keys that they own. A timeout is then reported as BUSY and not as a missing leader. */
-bool cache_write_is_retryable(slice_t op);
-
 #endif

@@ -1,7 +1,6 @@
 /* Look-ins at the cache for checkers (cache_sim_probes.h): they change nothing, not even what a look would otherwise find out. */
 #include "nodes/cache_node/cache_sim_probes.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
 
@@ -19,7 +18,7 @@ uint64_t node_lease_read_index(const struct node *n, uint32_t group, uint64_t no
 {
     const struct node_group *g = &n->groups[group];
     struct consensus_status status = {.commit = UINT64_MAX};
-    if (group_accepts_reads(g) && g->may.grant_leases && g->cluster_version >= FEATURE_LEASE_READS &&
+    if (group_accepts_reads(g) && g->may.grant_leases &&
         cacher_has_lease(cache_here(n)->cacher, group, g->term, now_ms)) {
         consensus_status(g->consensus, &status);
     }
@@ -71,8 +70,7 @@ bool node_cache_replica_memory(const struct node *n, uint32_t group, struct cach
     }
     *out = (struct cache_replica_memory){.used = cache_sm_usage(cache_machine(g)).bytes,
                                          .bound = cache_sm_bound(cache_machine(g)), .directories = memory_sharing_directory_bytes(n),
-                                         .sets_bound = group_cache(g)->home != NULL && n->opt.cache_memory_bytes != 0 &&
-                                                       cluster_version_of(n, g) >= FEATURE_ENGINE};
+                                         .sets_bound = group_cache(g)->home != NULL && n->opt.cache_memory_bytes != 0};
     return true;
 }
 

@@ -203,10 +203,6 @@ void cache_entry_applied(struct node_group *g, uint64_t index)
     if (q == NULL || q->changed_streams.len == 0) {
         return;
     }
-    /* A transaction of an older cluster version holds its own reply, and has closed the entry's ticket. */
-    if (list_empty(&q->held) || CONTAINER_OF(q->held.prev, struct cache_held, link)->ticket != index) {
-        hold_reply(q->n, q,
-                   &(struct command_writes){.index = index, .declared = &(struct buf){0}, .reply = &(struct buf){0}});
-    }
-    buf_fini(&q->changed_streams);
+    hold_reply(q->n, q,
+               &(struct command_writes){.index = index, .declared = &(struct buf){0}, .reply = &(struct buf){0}});
 }

@@ -25,10 +25,8 @@ void cache_counts(const struct node *n, struct cache_counts *out)
             counts_add(&out->memory, &m, sizeof m);
         }
     }
-    if (n->cluster_version >= FEATURE_ENGINE) {
-        out->memory.bytes = memory_sharing_used_bytes(n);
-        out->memory.bound = memory_sharing_limit(n);
-    }
+    out->memory.bytes = memory_sharing_used_bytes(n);
+    out->memory.bound = memory_sharing_limit(n);
 }
 
 /* What a machine has, which is no count of events. */

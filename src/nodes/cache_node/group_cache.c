@@ -14,7 +14,6 @@
 
 #include "lua/scripts.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
-#include "nodes/legacy/replay/cache_writes.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -70,7 +69,7 @@ static void home_release(void *arg, uint64_t ticket)
     list_each(it, &q->held) {
         struct cache_held *h = CONTAINER_OF(it, struct cache_held, link);
         if (h->ticket == ticket) {
-            h->legacy ? legacy_held_send(q, h) : cache_commands_release(q, h);
+            cache_commands_release(q, h);
             return;
         }
     }
@@ -88,9 +87,7 @@ static void home_written(void *arg, uint64_t ticket, struct home_written *w)
         }
         h = NULL;
     }
-    if (h != NULL && h->legacy) {
-        legacy_held_written(q, h, w);
-    } else if (h != NULL) {
+    if (h != NULL) {
         *w = (struct home_written){.writer = h->writer, .all = h->cleared, .n = h->n_written, .n_others = h->n_others, .keys = buf_slice(&h->written),
                                    .causes = buf_slice(&h->causes)};
     }
@@ -146,7 +143,7 @@ bool cache_propose_number(struct group_cache *q, struct leader_entry *o, enum ca
 void cache_propose_scan_order(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
-    if (leader_entry_can_propose(n, g, &q->order) && cluster_version_of(n, g) > CLUSTER_VERSION_FIRST && cache_sm_wants_order(cache_machine(g))) {
+    if (leader_entry_can_propose(n, g, &q->order) && cache_sm_wants_order(cache_machine(g))) {
         cache_propose_number(q, &q->order, CACHE_ENTRY_ORDER, hash_u64(hash_u64(n->hash_key ^ g->id) ^ hash_u64(n->hash_key + g->term)));
     }
 }
@@ -163,21 +160,16 @@ enum forward_status cache_take(struct node *n, struct node_group *g, slice_t pay
     if (op.len > 0 && (op.ptr[0] == CACHE_ENTRY_PART || op.ptr[0] == CACHE_ENTRY_UNFILL)) { /* no key changes */
         return FORWARD_OK;
     }
-    if (right_key(op, &key)) {
-        return !n->opt.cache_back || home_settle(q->home, key) ? FORWARD_OK : FORWARD_NOT_READY;
-    }
-    cache_propose_scan_order(n, g);
-    return cache_entry_is_legacy(op) && legacy_write_admit(n, q, op) ? FORWARD_OK : FORWARD_NOT_READY;
+    /* Commands on keys arrive as batches of the engine, so any other entry is refused. */
+    return right_key(op, &key) && (!n->opt.cache_back || home_settle(q->home, key)) ? FORWARD_OK : FORWARD_NOT_READY;
 }
 
-void cache_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t payload)
+void cache_proposed(struct node *n, struct node_group *g, slice_t payload)
 {
     slice_t op = slice_of(payload.ptr + 1, payload.len - 1);
     slice_t key;
     if (right_key(op, &key)) {
         right_proposed(n, group_cache(g), key);
-    } else if (cache_entry_is_legacy(op)) {
-        legacy_write_proposed(group_cache(g), from != 0 ? from : n->opt.self, op);
     }
 }
 
@@ -248,9 +240,6 @@ static void notify_home(struct node *n, struct group_cache *q, uint64_t index, s
     struct reader r = reader_of(op);
     home_clock(q->home, n->now_ms);
     switch (reader_u8(&r)) {
-    case CACHE_ENTRY_BATCH:
-    case CACHE_ENTRY_ATOMIC:
-    case CACHE_ENTRY_CLEAR: legacy_write_applied(n, q, index, op, res); break;
     case CACHE_ENTRY_PART:
     case CACHE_ENTRY_LEASE:
         right_applied(n, q, op);
@@ -281,15 +270,6 @@ static void write_dropped(struct node *n, struct group_cache *q, uint64_t index,
     right_applied(n, q, op);
     if (op.len > 0 && op.ptr[0] == CACHE_ENTRY_FLUSH) {
         flush_done(q, index, op, 0);
-    } else if (cache_entry_is_legacy(op)) {
-        legacy_write_dropped(q, op);
-    }
-}
-
-void cache_dropped(struct node *n, struct node_group *g, uint64_t index, slice_t op)
-{
-    if (group_cache(g)->home != NULL) {
-        write_dropped(n, group_cache(g), index, op);
     }
 }
 
@@ -323,9 +303,6 @@ static void bft_applied(struct node *n, struct node_group *g, slice_t op, const 
         reader_u64(&r), reader_u64(&r), reader_u64(&r);
         doors_cache_gone(n, reader_bytes(&r));
     }
-    if (cache_entry_is_legacy(op) && doors_cache_waits(n)) {
-        legacy_wake_fill_waiters(n, g, op);
-    }
     if ((res->req.origin & ~(uint64_t)1) == n->origin) {
         slice_t replies = slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len);
         (kind == CACHE_ENTRY_LEASE || kind == CACHE_ENTRY_PART ? group_send_result : send_result)(n, g, res->req, replies);
@@ -349,9 +326,6 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied_op *
         const struct cache_touched *t = &out->touched[i];
         t->exists ? eviction_key_used(n, t->key, false) : eviction_key_deleted(n, t->key);
         change_log_add(q, (struct key_change){.index = index, .key = t->key});
-    }
-    if (out->n_results > 0 && op.ptr[0] == CACHE_ENTRY_CLEAR) {
-        change_log_add(q, (struct key_change){.index = index, .flushed = UINT32_MAX});
     }
     struct cache_large_ref kept;
     if (out->n_results > 0 && op.ptr[0] == CACHE_ENTRY_KEEP && cache_get_large_ref(slice_of(op.ptr + 1, op.len - 1), &kept)) {

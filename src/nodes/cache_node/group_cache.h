@@ -20,12 +20,11 @@ struct cache_held {
     struct request_id req;
     node_id_t writer;
     bool repeated;
-    bool legacy;                   /* of an entry before FEATURE_ENGINE, which does not use the next three lines */
     bool cleared;                  /* the command engine has deleted all keys */
     struct buf written;            /* The keys that have changed, each with a length prefix. */
     uint32_t n_written, n_others;  /* `written` has n_written keys. Its last n_others bypassed the cached copies. */
     struct buf causes;             /* The cause of each of those n_others (write_cause.h), if a node listens. */
-    struct buf keys;            /* the declared keys (command_writes.h); if legacy: u32 n, then the keys */
+    struct buf keys;            /* the declared keys (command_writes.h) */
     struct buf reply;           /* empty if there is none, as for an expiry */
 };
 
@@ -47,7 +46,6 @@ struct group_cache {
     struct leader_entry refill;    /* REFILL (script_budget.c) */
     uint64_t refill_by_ms;      /* when that is proposed at the latest; 0: none is needed */
     struct cache_sm_stats seen; /* as counted when cache_count last looked */
-    struct cache_batch *batch;  /* this turn's; NULL: none */
     uint64_t absence_changed;   /* the newest entry that changed what an absent key reads as, but not its version */
     const struct applied_op *applying; /* the entry that memory is given; NULL: none */
 };
@@ -61,9 +59,9 @@ struct cache_counts {
 
 struct node_cache {
     struct cacher *cacher;
-    bool is_bft;               /* no node holds lines, each command on a key goes through the log (cache_bft.c) */
+    bool is_bft;               /* The cluster runs PBFT, so no node holds cached copies. */
     bool lacks_copies;         /* This node caches no keys: under PBFT, and as a gateway. */
-    uint64_t reads, writes;     /* that did */
+    uint64_t reads, writes;     /* The commands on strings that went to the leader without a cached copy. */
     uint64_t replica_hits;      /* The keys that MGET and EXISTS have read from the replica of this node as the leader. */
     uint64_t cause;             /* The cause of the invalidation that this node is handling (write_cause.h), or 0. */
     slice_t cause_key;          /* The key of that invalidation. Handling it may drop other copies too. */
@@ -97,7 +95,6 @@ static inline struct node_group *cache_group_of(const struct group_cache *q) { r
 
 /* cache_node/group_cache.c: the group's replica */
 void cache_apply(struct node *n, struct node_group *g, const struct applied_op *e);
-void cache_dropped(struct node *n, struct node_group *g, uint64_t index, slice_t op); /* this entry, of a transaction that is not done */
 void cache_held_free(struct cache_held *take_h);
 node_id_t cache_node_of_origin(const struct node *n, uint64_t origin); /* 0: no node has it */
 void cache_drop_held(struct group_cache *q);                /* who waits for these replies asks the next leader */
@@ -105,7 +102,7 @@ void cache_propose_scan_order(struct node *n, struct node_group *g); /* before i
 void cache_lead(struct node *n, struct node_group *g);      /* ready: the home begins */
 void cache_leader_changed(struct node *n, struct node_group *g);
 enum forward_status cache_take(struct node *n, struct node_group *g, slice_t payload); /* before it is proposed */
-void cache_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t payload);
+void cache_proposed(struct node *n, struct node_group *g, slice_t payload);
 void cache_unfill(struct node_group *g, slice_t key); /* at its home: whoever has the right to fill the key comes too late */
 bool cache_propose_number(struct group_cache *q, struct leader_entry *o, enum cache_entry_kind kind, uint64_t v); /* an entry whose body is v; false: not now */
 void cache_propose_due(struct node *n, struct node_group *g);
@@ -136,30 +133,27 @@ void cacher_open(struct node *n);
 void cacher_close(struct node *n);
 void cache_send(struct node *n, node_id_t to, const struct cache_msg *m);
 void cache_on_peer(struct node *n, node_id_t from, slice_t bytes);
-void cache_turn(struct node *n);                            /* batches of the turn, and what this node says to itself */
+void cache_turn(struct node *n);                            /* handles the messages that this node has sent to itself */
 void cache_flush_links(struct node *n);                     /* this turn's messages into the frames of the peers */
 void cache_timers(struct node *n);
 uint64_t cache_deadline(const struct node *n);
 /* The state of this node's line, and the version of the value that was just read here. */
 enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version);
 
-/* The first byte of the reply to a query. CACHE_REPLY_UPGRADED says that a SCAN or COUNT query has the format of older
- * cluster versions, although the cluster uses the engine. The rest of the reply is the same. */
-enum { CACHE_REPLY_DONE = 1, CACHE_REPLY_UPGRADED };
-/* Returns true for a SCAN or COUNT query that ends with the types, which only the engine's listings send. */
-bool cache_query_is_engine_listing(slice_t query);
+/* The first byte of the reply to a query. */
+enum { CACHE_REPLY_DONE = 1 };
 
 /* Queries, after the service byte: u8 kind, ... Replies are RESP3, but for SCAN: u64 next cursor, u32 n, keys. */
 enum cache_query_kind {
     CACHE_QUERY_VOUCH = 1,      /* the home's own: u64 when it was begun */
-    CACHE_QUERY_SCAN,           /* u64 cursor, u32 count, then perhaps u8 database, and u8 types as in struct store_scan */
+    CACHE_QUERY_SCAN,           /* u64 cursor, u32 count, u8 database, then perhaps u8 types as in struct store_scan */
     CACHE_QUERY_STATE,          /* key: u8 1, u64 epoch, u64 version, u8 exists, u8 home_state, u32 owner, u32 n, u32 sharers */
-    CACHE_QUERY_COUNT,          /* u64 keys, u64 bytes */
+    CACHE_QUERY_COUNT,          /* u8 database: u8 1, u64 its keys, u64 bytes of all databases */
     CACHE_QUERY_RANDOM,         /* reserved: it is refused as unknown */
     CACHE_QUERY_EXPIRETIME,     /* reserved, like the previous one */
-    CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists. Not before FEATURE_TRANSACTIONS */
-    CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory, or place is its end, which only keeps it. Not before FEATURE_LARGE_VALUES */
-    CACHE_QUERY_RECALL,         /* u32 databases: u8 1, once home_prepare_flush() has ended. Not before FEATURE_DATABASE_TABLES */
+    CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists */
+    CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory, or place is its end, which only keeps it */
+    CACHE_QUERY_RECALL,         /* u32 databases: u8 1, once home_prepare_flush() has ended */
     CACHE_QUERY_CHANGES,        /* A gateway's poll for changed keys (change_log.h). */
 };
 

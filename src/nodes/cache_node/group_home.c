@@ -160,12 +160,9 @@ bool cache_propose_node(struct group_cache *q, enum cache_entry_kind kind, node_
     return ok;
 }
 
-/* Older cluster versions cannot record a short lease, so their new homes wait for CACHE_LEASE. */
 static bool home_hold(void *arg, node_id_t node, uint32_t lease_ms)
 {
-    struct group_cache *q = arg;
-    bool can_record = lease_ms == 0 || cluster_version_of(q->n, cache_group_of(q)) >= FEATURE_ENGINE;
-    return can_record && cache_propose_node(q, CACHE_ENTRY_HOLD, node, lease_ms);
+    return cache_propose_node(arg, CACHE_ENTRY_HOLD, node, lease_ms);
 }
 
 /* A read round that begins now: when it is confirmed nobody else led before. */

@@ -2,7 +2,6 @@
  *
  * Under Raft the leader proposes the bound. Nodes can host different groups, so each follower reports what the rest of
  * its node uses, and the fullest node decides. PBFT has a single group, on whose bound every node votes.
- * Before FEATURE_ENGINE every group gets an equal part.
  *
  * A follower sends its USAGE report once a second, and at once when its figure changes by more than a step. A report is
  * valid for 3 s.
@@ -12,7 +11,6 @@
  * groups exceed the limit, and the spreading phase then lasts until they fit. Later growth always counts. */
 #include "nodes/cache_node/memory_sharing.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/cache_node/machine/cache_sm_overdraft.h"
 #include "nodes/keyspace/host/ceiling_votes.h"
@@ -70,11 +68,6 @@ static uint64_t step_bytes(const struct node *n)
 {
     uint64_t limit = shared_quota(n) != 0 ? min_u64(shared_quota(n), memory_sharing_limit(n)) : memory_sharing_limit(n);
     return min_u64(limit / STEP_DIVISOR, STEP_BYTES_MAX);
-}
-
-static bool shares_by_use(const struct node *n, const struct node_group *g)
-{
-    return cluster_version_of(n, g) >= FEATURE_ENGINE;
 }
 
 /* Returns true if streams are the group's only keys. NODE_TYPE separates them from the cache, so they do not compete
@@ -265,15 +258,10 @@ static void publish_usage(struct node *n, const uint64_t used[DATABASES], uint64
     }
 }
 
-static struct node_memory node_memory_of(const struct node *n, const struct node_group *g,
-                                         const struct memory_view *view)
+static struct node_memory node_memory_of(const struct memory_view *view)
 {
-    struct node_memory node = {0};
-    if (cluster_version_of(n, g) >= FEATURE_TENANTS) {
-        node.limit = view->limit;
-        node.deficit = view->others > view->limit ? view->others - view->limit : 0;
-        memcpy(node.elsewhere, view->elsewhere, sizeof node.elsewhere);
-    }
+    struct node_memory node = {.limit = view->limit, .deficit = minus_or_zero(view->others, view->limit)};
+    memcpy(node.elsewhere, view->elsewhere, sizeof node.elsewhere);
     return node;
 }
 
@@ -310,7 +298,7 @@ static void send_report(struct node *n, struct node_group *g, const struct memor
     s->sent_bytes = view->others;
     s->sent_evictable = view->others_evictable;
     if (g->leader != 0 && g->leader != n->opt.self) {
-        struct node_memory node = node_memory_of(n, g, view);
+        struct node_memory node = node_memory_of(view);
         struct buf figures = {0};
         node_memory_put(&figures, &node);
         cache_send(n, g->leader,
@@ -379,25 +367,20 @@ struct wanted_bound {
     bool is_due; /* The current bound is too far from it to stay. */
 };
 
-static struct wanted_bound wanted_bound(const struct node *n, const struct node_group *g,
-                                        const struct memory_view *view, uint64_t current, uint64_t ignored)
+static struct wanted_bound wanted_bound(const struct memory_view *view, uint64_t current, uint64_t ignored)
 {
-    if (!shares_by_use(n, g)) {
-        return (struct wanted_bound){view->limit / view->groups, current != view->limit / view->groups};
-    }
-    bool is_marked = cluster_version_of(n, g) >= FEATURE_LONG_COMMANDS;
-    uint64_t bytes = is_marked ? memory_marked_bound(view) : memory_wanted_bound(view);
-    bool has_wrong_mark = is_marked && memory_bound_is_provisional(bytes) != memory_bound_is_provisional(current);
+    uint64_t bytes = memory_marked_bound(view);
+    bool has_wrong_mark = memory_bound_is_provisional(bytes) != memory_bound_is_provisional(current);
     return (struct wanted_bound){bytes, has_wrong_mark ||
                                             (bytes != current && memory_bound_is_outdated(view, current, ignored))};
 }
 
 /* Small databases go on writing when memory is full. A few evictable keys among those writes must not bring back an
  * overdraft that was withdrawn, because the largest database would take it. */
-static void withhold_overdraft(const struct node_group *g, struct memory_view *view, uint64_t current)
+static void withhold_overdraft(struct memory_view *view, uint64_t current)
 {
     view->evicts &=
-        g->cluster_version < FEATURE_TENANTS || memory_bound_is_provisional(current) ||
+        memory_bound_is_provisional(current) ||
         view->evictable + view->others_evictable > memory_excess(view) + view->limit / MEMORY_EVICTION_DIVISOR ||
         memory_excess(view) == 0;
 }
@@ -406,20 +389,15 @@ static void withhold_overdraft(const struct node_group *g, struct memory_view *v
 static void report_or_propose(struct node *n, struct node_group *g, struct memory_view view, uint64_t ignored)
 {
     struct group_cache *q = group_cache(g);
-    bool by_use = shares_by_use(n, g);
-    if (by_use) {
-        send_report(n, g, &view);
-    }
+    send_report(n, g, &view);
     if (view.limit == 0 || !leader_entry_can_propose(n, g, &q->bound)) {
         return;
     }
-    bool may_raise = !by_use || add_reports(n, g, &view);
+    bool may_raise = add_reports(n, g, &view);
     uint64_t current = cache_sm_bound(cache_machine(g));
-    withhold_overdraft(g, &view, current);
-    struct wanted_bound wanted = wanted_bound(n, g, &view, current, ignored);
-    /* An idle group keeps its old cluster version, and so its old accounting, until its next entry. */
-    wanted.is_due |= by_use && g->cluster_version < FEATURE_ENGINE;
-    struct node_memory node = node_memory_of(n, g, &view);
+    withhold_overdraft(&view, current);
+    struct wanted_bound wanted = wanted_bound(&view, current, ignored);
+    struct node_memory node = node_memory_of(&view);
     wanted.is_due |= node_memory_is_outdated(n, cache_machine(g), &view, &node);
     if (wanted.is_due && wanted.bytes != 0 && (may_raise || wanted.bytes <= current)) {
         struct buf entry = {0};
@@ -440,8 +418,8 @@ static void vote(struct node *n, struct node_group *g, struct memory_view view, 
         return;
     }
     uint64_t current = cache_sm_vote(cache_machine(g), origin_slot(n->origin));
-    withhold_overdraft(g, &view, current);
-    struct wanted_bound wanted = wanted_bound(n, g, &view, current, ignored);
+    withhold_overdraft(&view, current);
+    struct wanted_bound wanted = wanted_bound(&view, current, ignored);
     if (wanted.bytes != 0 && (wanted.is_due || (view.evicts && wanted.bytes != current))) {
         cache_propose_number(q, &q->bound, CACHE_ENTRY_VOTE, wanted.bytes);
     }
@@ -463,10 +441,9 @@ static uint64_t measure_expired(struct node *n)
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct node_group *g = &n->groups[i];
         if (cache_machine(g) != NULL) {
-            bool counts = shares_by_use(n, g) && !has_only_streams(n, i);
             uint64_t now_ms = g->ready ? group_log_now(n, g) : g->applied_time;
             sum += group_cache(g)->sharing.expired_bytes =
-                counts ? cache_sm_expired_bytes(cache_machine(g), now_ms) : 0;
+                has_only_streams(n, i) ? 0 : cache_sm_expired_bytes(cache_machine(g), now_ms);
         }
     }
     return sum;
@@ -535,7 +512,7 @@ void memory_sharing_turn(struct node *n)
         const struct node_group *g = &n->groups[n->dirty[i]];
         const struct memory_sharing *s = &group_cache(g)->sharing;
         changed =
-            cache_machine(g) != NULL && shares_by_use(n, g) &&
+            cache_machine(g) != NULL &&
             (distance(cache_sm_usage(cache_machine(g)).bytes, s->seen_bytes) > step_bytes(n) ||
              cache_sm_bound(cache_machine(g)) != s->seen_bound || (!cache_here(n)->is_bft && g->leader != s->sent_to));
     }
@@ -547,10 +524,10 @@ void memory_sharing_turn(struct node *n)
 /* --- Directories */
 
 /* Returns one directory's part of `total`: what the `others` on this node leave, but at least an equal part. */
-static uint64_t directory_part(const struct node *n, const struct node_group *g, uint64_t total, uint64_t others)
+static uint64_t directory_part(const struct node *n, uint64_t total, uint64_t others)
 {
     uint64_t equal = total / node_groups_of(n, SERVICE_CACHE).count;
-    return shares_by_use(n, g) && others + equal < total ? total - others : equal;
+    return others + equal < total ? total - others : equal;
 }
 
 static void limit_directories(struct node *n)
@@ -566,10 +543,10 @@ static void limit_directories(struct node *n)
         }
         struct home_stats own;
         home_stats(home, &own);
-        uint64_t bytes = directory_part(n, g, memory_sharing_limit(n) / DIRECTORY_SHARE, all.home.bytes - own.bytes);
+        uint64_t bytes = directory_part(n, memory_sharing_limit(n) / DIRECTORY_SHARE, all.home.bytes - own.bytes);
         home_clock(home, n->now_ms);
         schedule_mark(n, i);
-        home_set_limits(home, directory_part(n, g, keys, all.home.keys - own.keys) + 1,
+        home_set_limits(home, directory_part(n, keys, all.home.keys - own.keys) + 1,
                         memory_sharing_limit(n) == 0 || bytes > DIRECTORY_BYTES_MIN ? bytes : DIRECTORY_BYTES_MIN);
     }
 }

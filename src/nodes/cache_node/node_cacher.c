@@ -6,7 +6,6 @@
  * Invariant: C1 a message to this node itself is handled in the turn in which it was made. */
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "lua/scripts.h"
@@ -45,7 +44,6 @@ void cache_send(struct node *n, node_id_t to, const struct cache_msg *m)
     }
     struct buf *b = &cache_here(n)->to[p - n->peers];
     struct cache_msg known = *m;
-    known.dirty = m->dirty && (m->kind != CACHE_MSG_GRANT || p->version_max > CLUSTER_VERSION_FIRST);
     if (m->kind == CACHE_MSG_LEASE && m->version != 0 && n->link_health.avoids_copies) {
         known.version = n->opt.cache_short_lease_ms; /* Writers wait for this lease each time that this node fails. */
     }
@@ -248,7 +246,7 @@ void cacher_open(struct node *n)
                                 .bytes_max = o->cache_bytes, .policy = o->cache_s3fifo ? LINES_S3FIFO : LINES_LRU, .lease_ms = o->cache_lease_ms,
                                 .short_lease_ms = o->cache_short_lease_ms,
                                 .flush_ms = o->cache_flush_ms, .first_txn = o->incarnation << TXN_SHIFT};
-    struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run, NULL};
+    struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run};
     cache_out_init(&cache_here(n)->out);
     cache_here(n)->is_bft = consensus_is_bft(o->protocol);
     cache_here(n)->lacks_copies = cache_here(n)->is_bft || o->is_gateway;

@@ -8,20 +8,12 @@
 #include "nodes/service_calls.h"
 #include "utils/database.h"
 
-/* Who asks says it behind the rest from FEATURE_DATABASES on. False: all databases are meant. */
-static bool asked_database(struct reader *r, uint32_t *database)
-{
-    bool one = reader_left(r) > 0;
-    *database = one ? reader_u8(r) % DATABASES : 0;
-    return one;
-}
-
 static void answer_scan(struct node_group *g, uint64_t now, struct reader *r, struct buf *reply)
 {
     struct store_scan s = {.cursor = reader_u64(r), .keys = reply};
     size_t at = reply->len;
     s.count = reader_u32(r);
-    s.database = asked_database(r, &s.database) ? s.database : DATABASES;
+    s.database = reader_u8(r) % DATABASES;
     s.types = reader_left(r) > 0 ? reader_u8(r) : UINT8_MAX;
     buf_put_u64(reply, 0);
     buf_put_u32(reply, 0);
@@ -33,10 +25,8 @@ static void answer_scan(struct node_group *g, uint64_t now, struct reader *r, st
 static void answer_count(struct node_group *g, struct reader *r, struct buf *reply)
 {
     struct cache_sm_stats st;
-    uint32_t database;
-    bool one = asked_database(r, &database);
     cache_sm_stats(cache_machine(g), &st);
-    buf_put_u64(reply, one ? cache_sm_database(cache_machine(g), database).keys : st.keys);
+    buf_put_u64(reply, cache_sm_database(cache_machine(g), reader_u8(r) % DATABASES).keys);
     buf_put_u64(reply, st.bytes);
 }
 
@@ -89,20 +79,11 @@ static void answer_part(struct node *n, struct node_group *g, struct reader *r, 
     }
 }
 
-bool cache_query_is_engine_listing(slice_t query)
-{
-    struct reader r = reader_of(query);
-    uint8_t kind = reader_u8(&r);
-    reader_take(&r, kind == CACHE_QUERY_SCAN ? sizeof(uint64_t) + sizeof(uint32_t) : 0);
-    return (kind == CACHE_QUERY_SCAN || kind == CACHE_QUERY_COUNT) && r.ok && reader_left(&r) > 1;
-}
-
 bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, slice_t query, struct buf *reply, enum reply_kind *kind)
 {
     struct reader r = reader_of(query);
     uint8_t asked = reader_u8(&r);
-    bool is_old_listing = (asked == CACHE_QUERY_SCAN || asked == CACHE_QUERY_COUNT) && !cache_query_is_engine_listing(query);
-    buf_put_u8(reply, is_old_listing && cluster_uses_engine(n) ? CACHE_REPLY_UPGRADED : CACHE_REPLY_DONE);
+    buf_put_u8(reply, CACHE_REPLY_DONE);
     switch (asked) {
     case CACHE_QUERY_VOUCH: cache_vouched(n, g, query); return false;
     case CACHE_QUERY_SCAN: answer_scan(g, now, &r, reply); return true;

@@ -130,7 +130,7 @@ void replaced_values_renew(struct node *n, const struct cache_large_ref *ref)
 
 void replaced_values_propose_keep(struct node *n, struct node_group *g, const struct cache_large_ref *ref)
 {
-    if (cache_here(n)->is_bft || !g->ready || n->space_full || g->cluster_version < FEATURE_LIVE_MEMORY) {
+    if (cache_here(n)->is_bft || !g->ready || n->space_full) {
         return;
     }
     struct buf entry = {0};

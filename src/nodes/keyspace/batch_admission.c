@@ -121,18 +121,6 @@ static bool has_scripts(const struct batch *b)
     return found;
 }
 
-/* Returns true if the batch needs FEATURE_OVERLAPPING_BATCHES, of which its sender may learn before the leader. */
-static bool needs_overlap(const struct batch *b)
-{
-    struct reader units = reader_of(b->units);
-    bool found = false;
-    for (struct unit u; !found && batch_next_unit(&units, &u);) {
-        bool is_release = !(u.flags & UNIT_TRANSACTION) && u.steps.len > 0 && u.steps.ptr[0] == STEP_SERVICE_OP;
-        found = is_release || guard_after(&u) != 0;
-    }
-    return found;
-}
-
 /* Returns true, and answers the request, if the part begins a unit that the replicas have no room for. Its sender may
  * be a gateway with far more memory. Under PBFT a leader's refusal would not count, and only members send units. */
 static bool refuses_upload(struct node *n, struct node_group *g, const struct leader_request *a,
@@ -140,8 +128,7 @@ static bool refuses_upload(struct node *n, struct node_group *g, const struct le
 {
     struct reader head = reader_of(part->bytes);
     uint64_t limit = request_size_limit(engine_machine(g));
-    if (cluster_version_of(n, g) < FEATURE_BOUNDED_ENTRIES || consensus_is_bft(n->opt.protocol) ||
-        (part->offset == 0 ? reader_u32(&head) : part->offset) <= limit) {
+    if (consensus_is_bft(n->opt.protocol) || (part->offset == 0 ? reader_u32(&head) : part->offset) <= limit) {
         return false;
     }
     struct buf error = {0};
@@ -161,8 +148,8 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     struct buf scratch = {0};
     uint32_t version = cluster_version_of(n, g);
     *st = FORWARD_NOT_READY;
-    if (version < engine_first_version(n)) {
-        return true;
+    if (a->payload.ptr[0] != SERVICE_ENGINE) {
+        return true; /* The engine's other ID occurs only in old logs. */
     }
     if (is_wait_or_end_request(a->payload)) {
         *st = waiters_admit(n, g, a);
@@ -178,7 +165,6 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     /* The leader must see a unit to admit it, and the sender's replica may have applied the last part first. */
     bool lacks_upload = b.flags & BATCH_UPLOADED && in.upload == NULL && !was_applied(g, b.req);
     bool waits = lacks_upload || !reply_transfers_have_room(n, a->from) ||
-                 (version < FEATURE_OVERLAPPING_BATCHES && needs_overlap(&b)) ||
                  (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
                  (b.flags & BATCH_AWAITS_BUDGET && (cache_sm_scripts_must_wait(cache_machine(g)) || pauses_growth(g)));
     waits = waits || lacks_disk_space(n, g, &b, st);
@@ -205,11 +191,6 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     return waits;
 }
 
-static bool attaches_pops(const struct node *n, const struct node_group *g)
-{
-    return cluster_version_of(n, g) >= FEATURE_ATTACHED_POPS && !consensus_is_bft(n->opt.protocol);
-}
-
 slice_t engine_limit_time(const struct node *n, slice_t payload, struct buf *scratch)
 {
     struct batch b;
@@ -226,7 +207,7 @@ slice_t engine_limit_time(const struct node *n, slice_t payload, struct buf *scr
 slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload)
 {
     struct received_batch in;
-    bool may_attach = attaches_pops(n, g) &&
+    bool may_attach = !consensus_is_bft(n->opt.protocol) &&
                       batch_locate_units(engine_machine(g), cluster_version_of(n, g), batch_operation(payload), &in);
     return may_attach ? waiters_attach(n, g, payload, &in.b) : payload;
 }
@@ -245,7 +226,7 @@ void batch_admission_write_proposed(struct node *n, struct node_group *g, const 
         buf_put_u64(proposed, g->term);
         buf_put_bytes(proposed, buf_slice(&scratch));
     }
-    if (attaches_pops(n, g)) {
+    if (!consensus_is_bft(n->opt.protocol)) {
         waiters_attached(n, g);
     }
     bool again = was_applied(g, b.req);

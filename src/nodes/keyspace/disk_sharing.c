@@ -19,9 +19,8 @@ enum {
     FIXED_SEGMENTS = 5,
     /* This fraction of the reserve is for what full databases hold beyond their limits, and the rest for the others. */
     OVERSHOOT_DIVISOR = 2,
-    /* Draining may add at most this fraction of the reserve, and before FEATURE_OVERDRAFT of a quota. */
+    /* Draining may add at most this fraction of the reserve. */
     ALLOWANCE_DIVISOR = 8,
-    QUOTA_ALLOWANCE_BYTES_MIN = 1024 * 1024,
     /* Large writes need this long to fill the room above the reserve, and the reserve, at their current pace. */
     FILL_ROOM_MS = 600,
     FILL_RESERVE_MS = 1500,
@@ -95,8 +94,7 @@ static void measure_growth(struct node *n, const struct forecast *f)
     const struct tenant_budget *b = &f->budget;
     bool is_due = b->limit != 0 && f->growth > MAX(minus_or_zero(b->limit + b->reserve, b->total), b->reserve / 2) / 2;
     n->disk_sharing.snapshot_growth_bytes = is_due ? f->growth / n->opt.groups : 0;
-    n->disk.is_undecided = n->cluster_version >= FEATURE_TENANTS && !f->has_failures &&
-                           b->total + f->hidden >= b->limit && f->written + b->reserve < b->limit;
+    n->disk.is_undecided = !f->has_failures && b->total + f->hidden >= b->limit && f->written + b->reserve < b->limit;
 }
 
 struct chunk_counts {
@@ -150,13 +148,9 @@ static enum tenant_level choose_level(struct node *n, uint32_t db, uint32_t refu
     }
     uint64_t of_disk = reserve != 0 ? reserve / ALLOWANCE_DIVISOR : UINT64_MAX;
     uint64_t drawn = minus_or_zero(u->used, s->full_at_bytes[db]);
-    if (n->cluster_version >= FEATURE_OVERDRAFT) {
-        s->full_at_bytes[db] = MIN(s->full_at_bytes[db], u->used);
-        uint64_t overdraft = MIN(of_disk, tenant_overdraft(s->full_at_bytes[db]));
-        return drawn > overdraft ? LEVEL_OVERDRAWN : drawn > overdraft / 2 ? LEVEL_HALF_DRAWN : LEVEL_FULL;
-    }
-    uint64_t of_quota = u->quota != 0 ? MAX(u->quota / ALLOWANCE_DIVISOR, QUOTA_ALLOWANCE_BYTES_MIN) : UINT64_MAX;
-    return drawn > MIN(of_disk, of_quota) ? LEVEL_EXHAUSTED : LEVEL_FULL;
+    s->full_at_bytes[db] = MIN(s->full_at_bytes[db], u->used);
+    uint64_t overdraft = MIN(of_disk, tenant_overdraft(s->full_at_bytes[db]));
+    return drawn > overdraft ? LEVEL_OVERDRAWN : drawn > overdraft / 2 ? LEVEL_HALF_DRAWN : LEVEL_FULL;
 }
 
 /* Keeps the log, and the writes that are admitted before a refusal takes effect, from crossing the reserve. */
@@ -210,7 +204,6 @@ void disk_sharing_measure(struct node *n)
 {
     struct forecast f = forecast_disk(n);
     measure_growth(n, &f);
-    f = n->cluster_version >= FEATURE_TENANTS ? f : (struct forecast){0};
     struct tenant_budget b = f.budget;
     b.total = n->disk.is_undecided ? f.written : b.total;
     uint64_t used[DATABASES] = {0};

@@ -210,7 +210,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     struct batch b;
     uint64_t work;
     (void)kind;
-    if (rd->query.ptr[0] == SERVICE_OLD_TRANSACTION) {
+    if (rd->query.ptr[0] != SERVICE_ENGINE) {
         return QUERY_UNKNOWN;
     }
     struct request_id waiter;
@@ -219,10 +219,6 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         waiters_end(n, waiter, client_gone);
         resp_simple(reply, "OK");
         return QUERY_DONE;
-    }
-    if (cluster_version_of(n, g) < engine_first_version(n)) {
-        reads_retry_later(n, rd); /* The sender has learned the cluster version before this node. */
-        return QUERY_LATER;
     }
     if (!batch_decode_head(batch_operation(buf_slice(&rd->query)), &b) ||
         !batch_units_are_valid(&b, version_limits(cluster_version_of(n, g)))) {
@@ -238,8 +234,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     struct execution *x = node_execution_open(&run, n, g, is_bft ? g->applied_time : reads_time_ms(n, g, rd));
     x->requester_is_full = !reply_transfers_have_room(n, rd->from);
     if (is_bft) {
-        x->must_be_short =
-            g->cluster_version >= FEATURE_LONG_COMMANDS && ceiling_of(engine_machine(g)).work > LIMIT_UNIT_WORK;
+        x->must_be_short = ceiling_of(engine_machine(g)).work > LIMIT_UNIT_WORK;
         x->env.wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms;
     } else {
         x->env.wall_ms = n->wall_ms - (group_clock_read_ms(n, g) - x->env.now_ms);
@@ -256,20 +251,6 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     costly_add_work(n, work + reply->len / 4);
     node_execution_close(&run);
     return x->saw_topic && rd->by_lease ? QUERY_NEEDS_ROUND : x->saw_expiry ? QUERY_REPEAT : QUERY_DONE;
-}
-
-/* --- Admission at the leader, which also receives the transactions of older cluster versions */
-
-static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
-                            enum forward_status *st)
-{
-    return (a->payload.ptr[0] == SERVICE_ENGINE ? batch_admission_intercept_write
-                                                : legacy_transaction_intercept)(n, g, a, st);
-}
-
-static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
-{
-    (a->payload.ptr[0] == SERVICE_ENGINE ? batch_admission_write_proposed : legacy_transaction_proposed)(n, g, a);
 }
 
 /* --- The node */
@@ -401,8 +382,8 @@ const struct service ENGINE_SERVICE = {
     .apply = apply,
     .send_results = pubsub_entries_applied,
     .space_needed = batch_admission_space_needed,
-    .intercept_write = intercept_write,
-    .write_proposed = write_proposed,
+    .intercept_write = batch_admission_intercept_write,
+    .write_proposed = batch_admission_write_proposed,
     .query = query,
     .reply_format = reply_format,
 };

@@ -24,7 +24,6 @@ legacy_replay_files = {
     'replay/allowances/cache_sm_draining.c',
     'replay/allowances/draining.c',
     'replay/cache_txn_ops.c',
-    'replay/entry_keys.c',
     'replay/other_types.c',
     'replay/script_calls.c',
     'replay/script_entries.c',
@@ -33,7 +32,6 @@ legacy_replay_files = {
     'replay/stream_adoption.c',
     'replay/transaction_codec.c',
     'replay/transactions.c',
-    'replay/write_replies.c',
   ),
   'locks' : files(
     'replay/lock_due_v1.c',

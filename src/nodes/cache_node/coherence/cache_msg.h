@@ -19,17 +19,17 @@ enum cache_msg_kind {
     CACHE_MSG_LEASE,    /* cacher: txn (its clock), seq (its number as a listener), version (the milliseconds that it asks for; 0: CACHE_LEASE, and it
                          * keeps no line once the lease has expired) */
     CACHE_MSG_GRANT,    /* home: txn (that clock), seq (the greatest number it has of it), version = milliseconds that are left; dirty: with low, the number of
-                         * the lease, a greater one than before when the cacher must drop its lines (not to who speaks CLUSTER_VERSION_FIRST) */
+                         * the lease, a greater one than before when the cacher must drop its lines */
     CACHE_MSG_EPOCH,    /* home: it leads now and wants a report; cacher: answered with by a newer one */
     CACHE_MSG_REPORT,   /* cacher: nothing of an older epoch is left here */
     CACHE_MSG_LOOK,     /* any node to any: what state is your line of key in? txn; dirty: and give it up when it is clean */
     CACHE_MSG_SEEN,     /* the answer: txn, key, version; grant: enum mesi_state before; epoch: the term it knows of */
     CACHE_MSG_NOTE,     /* home, to who listens: seq, version (enum cache_note), key: it was written; txn: the cause */
     CACHE_MSG_NOTED,    /* cacher: seq: its clients were told */
-    CACHE_MSG_USAGE,    /* follower, to the leader: version = bytes that its node uses outside this group, txn = how many of them may be evicted, seq = its capacity or 0. Not before FEATURE_ENGINE.
-                         * From FEATURE_TENANTS on it is dirty, and key = a struct node_memory */
-    CACHE_MSG_USED,     /* any node to all, also under PBFT: key = reports of keys that were read (keyspace/eviction/key_usage.h). Not before FEATURE_ENGINE */
-    CACHE_MSG_POLICIES, /* leader, to all: key = the eviction policies (replicated/machine/policy_table.h). Not before FEATURE_ENGINE */
+    CACHE_MSG_USAGE,    /* follower, to the leader: version = bytes that its node uses outside this group, txn = how many of them may be evicted, seq = its capacity or 0.
+                         * It is dirty, and key = a struct node_memory */
+    CACHE_MSG_USED,     /* any node to all, also under PBFT: key = reports of keys that were read (keyspace/eviction/key_usage.h) */
+    CACHE_MSG_POLICIES, /* leader, to all: key = the eviction policies (replicated/machine/policy_table.h) */
     CACHE_MSG_MAX
 };
 

@@ -112,11 +112,7 @@ bool cacher_has_copy(const struct cacher *c, struct cache_place at, slice_t key)
 /* Leaves the reply in c->reply and the change in c->change. */
 static void run_op(struct cacher *c, const struct line *l, slice_t op, const struct cache_item *item, struct cache_clock clock)
 {
-    if (op.ptr[0] == CACHER_COMMAND) {
-        c->io.run_command(c->io.arg, l->group, op, item, clock, &c->change, &c->reply);
-    } else {
-        c->io.ops->run(op, item, clock, &c->change, &c->reply);
-    }
+    c->io.run_command(c->io.arg, l->group, op, item, clock, &c->change, &c->reply);
 }
 
 bool cacher_hit(struct cacher *c, struct cache_place at, slice_t key, struct cache_item *item)
@@ -459,7 +455,7 @@ void cacher_op_at(struct cacher *c, struct cache_place at, slice_t key, slice_t 
     struct cacher_group *g = &c->groups[at.group];
     lease_check(c, at.group);
     g->wanted_ms = c->now_ms;
-    uint32_t used_s = (op.ptr[0] == CACHER_COMMAND ? op.ptr[1] & CACHER_COMMAND_PEEKS : c->io.ops->peeks(op)) ? c->now_s - cacher_idle_s(c, at.group, key) : c->now_s;
+    uint32_t used_s = op.ptr[1] & CACHER_COMMAND_PEEKS ? c->now_s - cacher_idle_s(c, at.group, key) : c->now_s;
     struct line *l = line_find_at(c, at, key);
     if (l != NULL && (is_over(c, l) || (g->keep_until_ms != 0 && is_readable(l->state)))) {
         cacher_step(c, l, MESI_EVICT, NULL);
@@ -508,7 +504,7 @@ static void follow(struct cacher *c, struct line *l, slice_t op, uint64_t before
     struct cache_item was = lines_item(l);
     bool over = was.expire_ms != 0 && was.expire_ms <= c->now_ms; /* here: it may have lived still where the write was done */
     bool has_copy = !over && !was.other /* the other key came or went without a version */ && (l->state == MESI_SM || l->state == MESI_EM || (l->bits & LINE_HELD));
-    bool overwrites = op.ptr[0] == CACHER_COMMAND ? op.ptr[1] & CACHER_COMMAND_OVERWRITES : c->io.ops->overwrites(op);
+    bool overwrites = op.ptr[1] & CACHER_COMMAND_OVERWRITES;
     if (!overwrites && !(has_copy && l->version == before)) {
         line_drop(c, l);
         l->version = 0;

@@ -21,14 +21,6 @@ struct cacher_options {
     uint64_t first_txn;      /* above all that an earlier process used with this data directory */
 };
 
-/* The meaning of the operations that do not begin with CACHER_COMMAND. */
-struct cacher_ops {
-    /* Runs an operation on a line's item, and appends its reply. */
-    void (*run)(slice_t op, const struct cache_item *line, struct cache_clock clock, struct cache_change *change, struct buf *reply);
-    bool (*peeks)(slice_t op);      /* It inspects a key without counting as a use. */
-    bool (*overwrites)(slice_t op); /* Its result does not depend on the previous value. */
-};
-
 struct cacher_io {
     void *arg;
     void (*send)(void *arg, const struct cache_msg *m); /* to whoever leads m->group; may be lost */
@@ -44,13 +36,17 @@ struct cacher_io {
     void (*moved)(void *arg, uint32_t group, slice_t key, enum mesi_state from, enum mesi_state to, const char *bus, const char *why);
     /* Called before an operation runs on a line. `bytes` is the size of the value for a read, and 0 for a write. If it returns false, the operation is dropped, and the callee must complete it. May be NULL. */
     bool (*can_reply)(void *arg, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
-    /* Runs an op that begins with CACHER_COMMAND on a line, as `ops` runs the others. */
+    /* Runs an operation on a line's item, and appends its reply. */
     void (*run_command)(void *arg, uint32_t group, slice_t op, const struct cache_item *line, struct cache_clock clock, struct cache_change *change, struct buf *reply);
-    const struct cacher_ops *ops; /* NULL if all operations begin with CACHER_COMMAND */
 };
 
-/* The first byte of an op that is a command of the engine, and the flags in its second byte (as in struct cacher_ops). */
-enum { CACHER_COMMAND = 0xf0, CACHER_COMMAND_PEEKS = 1, CACHER_COMMAND_OVERWRITES = 2, CACHER_COMMAND_PREFETCHES = 4 };
+/* Every operation begins with CACHER_COMMAND and a byte of these flags. The rest is opaque to the cacher. */
+enum {
+    CACHER_COMMAND = 0xf0,
+    CACHER_COMMAND_PEEKS = 1,      /* It inspects a key without counting as a use. */
+    CACHER_COMMAND_OVERWRITES = 2, /* Its result does not depend on the previous value. */
+    CACHER_COMMAND_PREFETCHES = 4, /* It only fetches a copy. */
+};
 
 enum cacher_outcome { CACHER_DONE, CACHER_DONE_OWNED, CACHER_NOT_DONE, CACHER_UNSURE };
 

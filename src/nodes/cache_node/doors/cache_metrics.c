@@ -205,13 +205,6 @@ void cache_info_counters(struct node *n)
     total[COUNTER_EXPIRED_KEYS] = k.memory.expired;
     total[COUNTER_EXPIRED_FIELDS] = k.memory.expired_fields;
     total[COUNTER_EVICTED_KEYS] = cache_here(n)->eviction.evicted;
-    /* Only the engine counts lookups, so older clusters keep showing those of the cached copies. */
-    if (!n->doors->use_engine) {
-        struct cacher_stats s;
-        cache_line_counts(n, &s);
-        total[COUNTER_KEY_HITS] = s.hits;
-        total[COUNTER_KEY_MISSES] = s.misses;
-    }
 }
 
 void cache_info_memory(struct node *n, struct buf *b)

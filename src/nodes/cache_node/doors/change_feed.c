@@ -118,7 +118,6 @@ static void on_reply(struct node *n, struct request *r, struct reply a)
 {
     struct polled_group *p = &feed_of(n)->groups[r->group];
     struct reader in = reader_of(a.bytes);
-    enum error_word word;
     p->poll = 0;
     if (a.kind == REPLY_RESULT) {
         p->confirmed_ms = r->began_ms;
@@ -128,11 +127,6 @@ static void on_reply(struct node *n, struct request *r, struct reply a)
         return;
     }
     p->next_poll_ms = p->retry_ms = n->now_ms + RETRY_MS;
-    if (error_find(a.bytes, &word) && word == ERROR_ERR) { /* The leader's release has no change log. */
-        give_up(n, r->group);
-        bcast_refuse_waiting(n, SLICE_LIT("-ERR BCAST through a gateway needs release 0.9.0 on the members: upgrade "
-                                          "them, or connect to a member\r\n"));
-    }
 }
 
 /* Appends the filter of the tracked keys, folded to a size that suits their number. */

@@ -61,8 +61,8 @@ static void watch_on_result(struct node *n, struct gather *g, uint32_t number, s
     struct conn *c = conn_find(n, g->conn);
     struct reader r = reader_of(slice_of(result.ptr + 1, result.len - 1));
     uint64_t index = reader_u64(&r);
-    bool exists = reader_u8(&r) != 0, owned = n->opt.cache_back && n->cluster_version >= FEATURE_ABSENT_KEY_CHANGES;
-    uint8_t was = (exists ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0);
+    bool exists = reader_u8(&r) != 0;
+    uint8_t was = (exists ? CACHE_WAS_THERE : 0) | (n->opt.cache_back ? CACHE_WAS_OWNED : 0);
     slice_t key = key_at(w, number / QUERY_KINDS);
     enum query_kind kind = number % QUERY_KINDS;
     if (c == NULL) {
@@ -71,7 +71,7 @@ static void watch_on_result(struct node *n, struct gather *g, uint32_t number, s
     if (kind != QUERY_KEY) {
         was = (was & CACHE_WAS_THERE) | (kind == QUERY_STREAM ? WATCH_OF_STREAM : WATCH_OF_HIDDEN_STREAM);
         multi_watch(n, c, node_stream_group(n, key), key, index, was);
-    } else if (n->layout.streams_apart && cluster_uses_engine(n)) {
+    } else if (n->layout.streams_apart) {
         multi_watch(n, c, cache_group(n, key), key, index, exists ? was : was | WATCH_OF_KEY);
         if (!skip_stream_group(n, c, key)) {
             query_key(n, w, number / QUERY_KINDS, exists ? QUERY_HIDDEN_STREAM : QUERY_STREAM);

@@ -93,7 +93,7 @@ static void round_begin(struct node *n, struct right_wait *w)
         wait_free(cache_doors(n), w);
         return;
     }
-    w->skips_line = n->link_health.avoids_copies && !w->needs_line && n->doors->use_engine && !n->opt.cache_back &&
+    w->skips_line = n->link_health.avoids_copies && !w->needs_line && !n->opt.cache_back &&
                     !cache_here(n)->lacks_copies;
     w->gone = w->only_polls = w->needs_line = false;
     w->state = RIGHT_READING;

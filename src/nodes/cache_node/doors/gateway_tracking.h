@@ -48,9 +48,6 @@ void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64
 
 /* --- track_bcast.c */
 
-/* Fails the calls of CLIENT TRACKING that wait for BCAST to begin. */
-void bcast_refuse_waiting(struct node *n, slice_t error);
-
 /* Invalidates a key for the BCAST clients that have one of its prefixes. With `at_once`, no invalidation is delayed. */
 void bcast_key_written(struct node *n, slice_t key, conn_id_t writer, bool at_once);
 

@@ -160,11 +160,10 @@ static bool accepts(struct call *c, uint64_t bytes)
 {
     if (slice_ieq(c->argv[0], "RESTORE")) {
         /* A shorter payload travels in its unit. Where streams are apart, the group is not known at this point. */
-        return c->argc == 3 && bytes > LIMIT_ELEMENT_BYTES && bytes <= LIMIT_LARGE_BYTES &&
-               !c->n->layout.streams_apart && c->n->cluster_version >= FEATURE_REDIS_7_4;
+        return c->argc == 3 && bytes > LIMIT_ELEMENT_BYTES && bytes <= LIMIT_LARGE_BYTES && !c->n->layout.streams_apart;
     }
     uint32_t at = slice_ieq(c->argv[0], "SETEX") || slice_ieq(c->argv[0], "PSETEX") ? 3 : 2;
-    return c->argc == at && bytes <= LIMIT_LARGE_BYTES && c->n->cluster_version >= FEATURE_LARGE_VALUES;
+    return c->argc == at && bytes <= LIMIT_LARGE_BYTES;
 }
 
 static void begin(struct call *c, uint64_t bytes)

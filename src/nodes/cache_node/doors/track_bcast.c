@@ -190,13 +190,6 @@ static void refuse(struct node *n, struct bcast_wait *w, slice_t error)
     parked_call_reply(n, &w->call, error);
 }
 
-void bcast_refuse_waiting(struct node *n, slice_t error)
-{
-    list_each_safe(it, &cache_doors(n)->bcast_waits) {
-        refuse(n, CONTAINER_OF(it, struct bcast_wait, call.link), error);
-    }
-}
-
 /* Some home cannot be reached: as if it had not been asked for. */
 void bcast_timers(struct node *n)
 {

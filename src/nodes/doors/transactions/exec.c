@@ -494,7 +494,7 @@ static bool place(struct call *c, struct transaction *t)
 
 void exec_begin(struct call *c, struct multi_state *m)
 {
-    const struct transaction_format *format = services_transaction_format(c->n);
+    const struct transaction_format *format = services_transaction_format();
     if (!m->runs_alone && !format->may_begin(c)) {
         return;
     }

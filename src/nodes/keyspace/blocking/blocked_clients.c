@@ -363,9 +363,6 @@ static void send_wait(struct node *n, struct blocked_client *b)
     r->wait_ms = consensus_is_bft(n->opt.protocol) ? WAIT_FOREVER : REPEAT_WAIT_MS;
     r->arg = (uintptr_t)b;
     r->on_waiting = wait_has_place;
-    if (n->cluster_version < FEATURE_REDIS_7_4) { /* The leader may run a release that does not report this. */
-        wait_has_place(n, r);
-    }
     b->wait_seq = r->seq;
     b->is_open = false;
     track_write_sent(n, b->conn, write_cause(b->id, 0));
@@ -465,7 +462,7 @@ void blocked_clients_handle(struct call *c)
     struct command_context context = {.cmd = c->cmd, .argv = c->argv, .argc = c->argc, .reply = c->reply};
     struct blocking_pop pop;
     uint32_t group;
-    if (c->transaction != NULL || !n->doors->use_engine) {
+    if (c->transaction != NULL) {
         engine_handle(c);
         return;
     }
@@ -485,8 +482,7 @@ void blocked_clients_handle(struct call *c)
                                  .flags = (c->conn->proto == 3 ? POP_RESP3 : 0) | (n->opt.pops_aside ? POP_ASIDE : 0),
                                  .moves = pop.destination != NULL,
                                  .timeout_ms = pop.timeout_ms};
-    b->is_open = c->more_input && n->cluster_version >= FEATURE_PIPELINED_POPS && !consensus_is_bft(n->opt.protocol) &&
-                 !cache_conn(c->conn)->tracking;
+    b->is_open = c->more_input && !consensus_is_bft(n->opt.protocol) && !cache_conn(c->conn)->tracking;
     const struct engine_call e = engine_call_of(c);
     engine_call_put_step(&e, 0, &b->command);
     if (n->opt.cache_back) {

@@ -19,7 +19,7 @@ void foreign_waiters_announce_end(struct node *n, const struct waiter *w)
         return;
     }
     struct buf end = {0};
-    if (w->outcome == POP_TAKEN && n->cluster_version >= FEATURE_SERVED_NOTICE) {
+    if (w->outcome == POP_TAKEN) {
         served_notice_put(&end, w->id, w->handover_index);
     } else {
         end_request_put(&end, w->id, true);

@@ -258,7 +258,7 @@ static void queue_type_check(struct node *n, struct waiter *w)
     for (const struct place *place = w->places; place < w->places + w->n_places; place++) {
         is_oldest &= CONTAINER_OF(place->key->places.next, struct place, link)->waiter == w;
     }
-    queue_pop(n, w, is_oldest || n->groups[w->group].cluster_version < FEATURE_POP_CHECKS ? 0 : POP_TAKE_NOTHING);
+    queue_pop(n, w, is_oldest ? 0 : POP_TAKE_NOTHING);
 }
 
 /* The key in which a pop will find its elements, and how many of these are not claimed by pops in flight. */

@@ -262,7 +262,7 @@ void eviction_update(struct node *n)
     learn_from_replicas(n);
     eviction_here(n)->wake_ms = 0;
     usage_update(n);
-    if (!cluster_uses_engine(n)) {
+    if (!floor_is_reached(n)) {
         return;
     }
     for (uint32_t i = groups.first; i < groups.first + groups.count; i++) {

@@ -20,8 +20,7 @@ bool ceiling_vote_is_due(const struct node *n, const struct node_group *g)
     }
     struct ceiling_setting own = own_setting(n),
                            vote = ceiling_setting_or_default(engine_machine(g)->ceiling.votes[voter]);
-    return (own.work_ms != vote.work_ms || own.memory_bytes != vote.memory_bytes) &&
-           cluster_version_of(n, g) >= FEATURE_LONG_COMMANDS;
+    return own.work_ms != vote.work_ms || own.memory_bytes != vote.memory_bytes;
 }
 
 static struct engine_group *state_of(const struct node_group *g)
@@ -39,7 +38,7 @@ void ceiling_update(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct node_group *g = &n->groups[i];
-        if (g->ready && ceiling_vote_is_due(n, g) && !state_of(g)->is_voting && cluster_uses_engine(n)) {
+        if (g->ready && ceiling_vote_is_due(n, g) && !state_of(g)->is_voting && floor_is_reached(n)) {
             uint8_t vote[2 * sizeof(uint32_t)];
             le32_put(vote, own_setting(n).work_ms);
             le32_put(vote + sizeof(uint32_t), own_setting(n).memory_bytes);

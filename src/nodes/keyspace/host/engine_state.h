@@ -102,8 +102,8 @@ void scripts_put_caller(const struct call *c, bool text_needs_counts, struct buf
  */
 void scripts_search(struct node *n, uint32_t group, slice_t shas, struct client_queue *q);
 
-/* A node keeps a table of script texts of its own, for EVALSHA. From cluster version 8 on it gains only well-known
- * scripts (known_scripts.h), and keeps those from before the upgrade. Both functions mark the script as recently used.
+/* A node keeps a table of script texts of its own, for EVALSHA. It holds well-known scripts (known_scripts.h), and
+ * those that a transaction may have stored in an optional group. Both functions mark the script as recently used.
  * The result, which is NULL for an unknown SHA, is valid until the table is next added to or cleared. */
 const struct stored_script *local_script_find(struct node *n, slice_t sha);
 const struct stored_script *local_script_add(struct node *n, slice_t text);

@@ -346,8 +346,7 @@ bool disk_refuses_early(struct call *c)
     struct node *n = c->n;
     uint32_t db = c->argc > 1 && c->cmd->names[0].first == 1 ? database_of(c->argv[1]) : DATABASES;
     if (!(n->disk_sharing.refused >> db & 1) || c->transaction != NULL ||
-        !command_grows_disk(NULL, c->cmd, c->argv, c->argc) || access_is_worker(c->conn) ||
-        (n->cluster_version < FEATURE_OVERDRAFT && allowances_may_admit(c->cmd, c->argv, c->argc, false))) {
+        !command_grows_disk(NULL, c->cmd, c->argv, c->argc) || access_is_worker(c->conn)) {
         return false;
     }
     bool is_key = c->cmd->names[0].kind == NAME_KEY; /* The partitions of a topic may be in any group. */

@@ -162,7 +162,6 @@ void message_backlog_add(struct node *n, const struct node_group *g, const struc
         return;
     }
     message_backlog_open(n, g);
-    /* No message of cluster version 8 is longer than this, so a node of that version never receives a fragment. */
     size_t size = bound_of(n->opt.bounds, BOUND_VALUE_BYTES);
     struct message rest = *m;
     while (rest.payload.len > size) {

@@ -74,8 +74,7 @@ static inline const struct command *engine_find_command(struct node *n, slice_t 
 /* Returns true if the group's leader runs an XREADGROUP that finds nothing outside the log. */
 static inline bool group_tries_polls(const struct node *n, const struct node_group *g)
 {
-    return !consensus_is_bft(n->opt.protocol) && n->cluster_version >= FEATURE_LEASE_READS &&
-           (!g->hosted || g->cluster_version >= FEATURE_LEASE_READS);
+    return !consensus_is_bft(n->opt.protocol) && (!g->hosted || floor_covers_replica(g));
 }
 
 /* Returns true if the group's leader runs writes that change nothing outside the log. With write-back it cannot tell,

@@ -86,7 +86,7 @@ static bool asks_for_names(enum census_question question)
 
 /* --- Answering */
 
-/* Appends a page of matching names. A node of cluster version 8 sends no cursor, and accepts only one page. */
+/* Appends a page of matching names. */
 static void put_listing(struct node *n, const struct node_peer *asker, enum subscription_kind kind, slice_t pattern,
                         struct reader *query, struct buf *out)
 {
@@ -95,12 +95,10 @@ static void put_listing(struct node *n, const struct node_peer *asker, enum subs
                                         ? &table->peers[asker - n->peers].listings
                                         : &table->listings;
     size_t max_bytes = asker == NULL ? LIMIT_UNIT_BYTES : PAGE_BYTES;
-    bool has_cursor = reader_left(query) > 0;
-    uint64_t cursor = has_cursor ? reader_u64(query) : 0;
+    uint64_t cursor = reader_u64(query);
     struct buf names = {0};
     enum listing_status status =
         subscriptions_list(n, asker != NULL ? asker->member.id : 0, budget, kind, pattern, &cursor, max_bytes, &names);
-    status = status == LISTING_CONTINUES && !has_cursor ? LISTING_TOO_LARGE : status;
     buf_put_u8(out, (uint8_t)status);
     if (status == LISTING_CONTINUES) {
         buf_put_u64(out, cursor);
@@ -176,7 +174,7 @@ static bool reserve(struct census *s, uint64_t bytes)
 }
 
 /* Advances to the next page, and appends its query. */
-static void put_query(const struct node *n, const struct census *s, struct page *page, struct buf *out)
+static void put_query(const struct census *s, struct page *page, struct buf *out)
 {
     size_t start = asks_for_names(s->question) ? 0 : page->end;
     struct reader r = reader_of(slice_of(s->query.ptr + start, s->query.len - start));
@@ -189,7 +187,7 @@ static void put_query(const struct node *n, const struct census *s, struct page 
     buf_put_u8(out, (uint8_t)s->question);
     buf_put_u8(out, (uint8_t)s->kind);
     buf_append(out, s->query.ptr + start, page->end - start);
-    if (asks_for_names(s->question) && n->cluster_version >= FEATURE_LONG_COMMANDS) {
+    if (asks_for_names(s->question)) {
         buf_put_u64(out, page->cursor);
     }
 }
@@ -373,7 +371,7 @@ static void begin_query(struct node *n, const struct census *s, struct page *pag
 {
     struct buf *out = pubsub_begin(n, PUBSUB_QUERY);
     buf_put_u64(out, s->id);
-    put_query(n, s, page, out);
+    put_query(s, page, out);
 }
 
 /* This node's own answer is not sent, so it need not fit into a frame. */
@@ -381,7 +379,7 @@ static void ask_self(struct node *n, struct census *s)
 {
     struct buf *encoded = &s->table->own_query, *own = &pubsub_of(n)->outgoing;
     for (struct page page = {0}; !page.is_last && !has_failed(s);) {
-        put_query(n, s, &page, encoded);
+        put_query(s, &page, encoded);
         buf_clear(own);
         struct reader query = reader_of(buf_slice(encoded));
         bool valid = put_answer(n, NULL, &query, own);
@@ -507,8 +505,7 @@ static void join_census(struct node *n, struct publication *p, enum subscription
     *(s->last != NULL ? &s->last->next : &s->first) = p;
     s->last = p;
     gather_expect(&p->join.g, 1);
-    /* A node of cluster version 8 accepts only one channel in a query. */
-    if (s->n_counts == RECEIVERS_NAMES_MAX || s->query.len >= PAGE_BYTES || n->cluster_version < FEATURE_REDIS_7_4) {
+    if (s->n_counts == RECEIVERS_NAMES_MAX || s->query.len >= PAGE_BYTES) {
         ask_for_receivers(n, kind);
     }
 }

@@ -14,14 +14,6 @@
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/replicated/commands/pubsub/publish.h"
 
-static bool engine_is_available(struct call *c)
-{
-    if (!c->n->doors->use_engine) {
-        engine_refuse_unavailable(c);
-    }
-    return c->n->doors->use_engine;
-}
-
 /* A publication of a transaction. If that commits in a group of the locks, this node repeats it in one of the cache. */
 struct relayed_publish {
     struct cache_join join;                /* Only its gather is used. */
@@ -73,8 +65,7 @@ static void handle_publish(struct call *c)
 {
     struct message m = {publish_kind_of(c->cmd), c->argv[1], c->argv[2], false};
     /* With write-back, an earlier write of the connection may be waiting for its key outside the client's queue. */
-    if (!engine_is_available(c) ||
-        !publish_is_valid(&(struct command_context){c->cmd, c->argv, .reply = c->reply}, doors_limits(c->n)) ||
+    if (!publish_is_valid(&(struct command_context){c->cmd, c->argv, .reply = c->reply}, doors_limits(c->n)) ||
         !(c->n->opt.cache_back ? call_alone(c) : engine_may_split(c))) {
         return;
     }
@@ -169,7 +160,7 @@ static void handle_pubsub(struct call *c)
     } else if (!counts && c->argc > 3) {
         call_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try PUBSUB HELP.",
                    shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
-    } else if (!engine_is_available(c) || !names_fit(c)) {
+    } else if (!names_fit(c)) {
         return;
     } else if (counts && c->argc == 2) {
         resp_array(c->reply, 0);

@@ -35,14 +35,13 @@ static void put_count(struct call *c, enum subscription_kind kind)
 }
 
 /* Returns true if the subscriptions must wait for the feed. Sentinel clients subscribe to patterns such as *, which
- * must also work without the feed: in an older cluster, and on a node that is down and will close the connection. */
+ * must also work without the feed on a node that is down and will close the connection. */
 static bool needs_feed(struct call *c, enum subscription_kind kind)
 {
     bool needed = false;
     for (uint32_t i = 1; i < c->argc && !needed; i++) {
         bool sentinel = kind == SUBSCRIPTION_PATTERN && sentinel_event(c->argv[i], true);
-        needed =
-            sentinel ? c->n->doors->use_engine && sentinel_is_master(c->n) : !channel_is_reserved(kind, c->argv[i]);
+        needed = sentinel ? sentinel_is_master(c->n) : !channel_is_reserved(kind, c->argv[i]);
     }
     return needed && !c->conn->sentinel_only;
 }
@@ -64,12 +63,7 @@ static bool feed_covers_names(struct call *c)
 static bool await_feed(struct call *c)
 {
     struct node *n = c->n;
-    if (n->doors->use_engine) {
-        feed_want(n);
-    } else if (freshness_use(n)) {
-        call_error(c, "ERR", "%s", engine_unavailable_text(n));
-        return false;
-    }
+    feed_want(n);
     if (feed_is_ready(n) && (!n->opt.is_gateway || feed_covers_names(c))) {
         return true;
     }

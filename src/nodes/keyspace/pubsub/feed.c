@@ -240,15 +240,11 @@ static bool is_connected(struct node *n)
                : n->opt.is_gateway || (!n->divergence.found && members_linked(n) >= members_quorum(n));
 }
 
-/* Before the upgrade, only patterns that match Sentinel's channels could be subscribed to, and the feed did not run. */
-#define UPGRADED_TEXT "the cluster was upgraded to a version that has pub/sub"
-
 void feed_want(struct node *n)
 {
     struct feed *f = feed_of(n);
     f->wanted_ms = n->now_ms;
     if (!f->running) {
-        subscriptions_close_fed(n, UPGRADED_TEXT);
         f->running = true;
         f->run++;
         f->connected_ms = n->now_ms;
@@ -297,9 +293,6 @@ void feed_cron(struct node *n)
     struct feed *f = feed_of(n);
     bool has_subscribers = n->doors->subscriptions->n_fed > 0;
     if (!f->running) {
-        if (has_subscribers && n->doors->use_engine) {
-            subscriptions_close_fed(n, UPGRADED_TEXT);
-        }
         return;
     }
     f->wanted_ms = has_subscribers ? n->now_ms : f->wanted_ms;

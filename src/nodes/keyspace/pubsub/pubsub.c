@@ -7,7 +7,7 @@
  * - messages: u8 2, u32 group, the fetch's cursor, u8 whether the buffer covers it, the new cursor, then for each
  *   message: u8 kind (plus 128 if a further fragment follows), `bytes` channel, `bytes` payload.
  * - query: u8 3, u64 ID, u8 question (`census.h`), u8 kind, then about 1 MiB of names, each as `bytes` (for
- *   receivers at most 256, and one in cluster version 8); from cluster version 9, a u64 cursor follows a pattern.
+ *   receivers at most 256). A u64 cursor follows a pattern.
  * - answer: u8 4, u64 ID, u8 status (`subscriptions.h`), a u64 cursor if more names remain, then a u32 count for
  *   each name, or each matching name as `bytes`.
  * - counts: u8 5, then for each channel or pattern: u8 kind, u32 count, a u64 hash of kind and name, and the pattern
@@ -56,10 +56,10 @@ void pubsub_report_subscribers(struct node *n)
     if (table->by_pair.count == 0 && table->changes.len == 0) {
         return;
     }
-    for (uint32_t i = 0; i < n->n_peers && n->opt.version_max >= FEATURE_REDIS_7_4; i++) {
+    for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
-        if (!peer_linked(p) || p->version_max < FEATURE_REDIS_7_4) {
-            continue;
+        if (!peer_linked(p) || p->version_max < CLUSTER_VERSION_FLOOR) {
+            continue; /* A linked peer may not have reported its version yet. */
         }
         if (pubsub_of(n)->reported[i] == p->link) {
             send_counts(n, p, buf_slice(&table->changes));

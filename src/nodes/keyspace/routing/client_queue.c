@@ -133,8 +133,8 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
     u->poll = 0;
     /* The units that must share their batch with others, or with a cached copy's state, always fit an entry. */
     u->is_large = bound_reached(q->n->opt.bounds, BOUND_WHOLE_UNIT_BYTES, len) &&
-                  q->n->cluster_version >= FEATURE_LONG_COMMANDS && !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) &&
-                  route->followers == 0 && (route->done == NULL || (q->is_shared && len > LIMIT_VALUE_BYTES));
+                  !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) && route->followers == 0 &&
+                  (route->done == NULL || (q->is_shared && len > LIMIT_VALUE_BYTES));
     if (u->is_large) {
         q->n->doors->large_unit_bytes += len;
     }
@@ -340,7 +340,7 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
     *b = (struct open_batch){.group = u->route.group, .class = class, .flags = BATCH_FREES, .began_ms = n->now_ms};
     b->flags |=
         (u->route.service_ops ? BATCH_SERVICE_OPS : 0) | (class == CLASS_AWAITS_BUDGET ? BATCH_AWAITS_BUDGET : 0);
-    if (class == CLASS_READS && n->cluster_version >= FEATURE_LEASE_READS) {
+    if (class == CLASS_READS) {
         b->flags |= BATCH_MAY_USE_LEASE;
         node_stay_awake(n); /* The reply does not depend on this node's disk. */
     }

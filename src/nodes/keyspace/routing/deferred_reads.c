@@ -106,13 +106,13 @@ void cache_ask_redirected(struct node *n, const struct cache_ask *a)
 }
 
 /* A part cannot follow an earlier read of its key: it is deferred only until the next turn, and it may go straight to
- * the leader. Under PBFT, the reads of older cluster versions wait for a log entry instead of a copy. */
+ * the leader. */
 bool cache_may_read_parts(struct call *c, const slice_t *keys, uint32_t n)
 {
     if (c->transaction != NULL || cache_conn(c->conn)->lines_end <= c->conn->first_slot) {
         return true;
     }
-    bool may_overtake = cache_here(c->n)->is_bft;
+    bool may_overtake = false;
     for (uint32_t i = 0; i < n && !may_overtake; i++) {
         may_overtake = cacher_has_waiters(cache_here(c->n)->cacher, cache_place(c->n, keys[i]), keys[i]);
     }

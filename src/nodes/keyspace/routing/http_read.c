@@ -215,12 +215,6 @@ static void serve_body(struct http_call *h, struct json_in *in)
     } else if (n == 0) {
         http_refuse(h, 400, "ERR", NULL,
                     "commands is missing: it must be a list of commands, each a list of arguments");
-    } else if (h->n->cluster_version < FEATURE_ENGINE) {
-        /* At older cluster versions, TYPE over HTTP would report a stream as absent. */
-        http_refuse(h, 503, "LOADING", NULL,
-                    "/read needs cluster version %d: retry if the cluster has just started; otherwise upgrade every "
-                    "node and send CLUSTER.UPGRADE",
-                    FEATURE_ENGINE);
     } else {
         struct read_command *commands = xcalloc(n, sizeof *commands);
         if (parse_commands(h, in, commands, n)) {

@@ -51,7 +51,7 @@ void handle_object(struct call *c)
 {
     struct engine_call e = engine_call_of(c);
     bool reads_usage = c->argc == 3 && (slice_ieq(c->argv[1], "FREQ") || slice_ieq(c->argv[1], "IDLETIME"));
-    if (reads_usage && c->n->doors->use_engine && !cache_here(c->n)->lacks_copies && !c->n->opt.cache_back) {
+    if (reads_usage && !cache_here(c->n)->lacks_copies && !c->n->opt.cache_back) {
         enum eviction_policy policy = eviction_policy_of(c->n, e.db);
         e.skip_line = (policy_is_lru(policy) || policy_is_lfu(policy)) &&
                       !cacher_has_copy(cache_here(c->n)->cacher, cache_place(c->n, c->argv[2]), c->argv[2]);

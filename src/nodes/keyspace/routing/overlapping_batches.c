@@ -17,9 +17,8 @@ _Static_assert((int)JOINED_WORK_MAX < LIMIT_BATCH_UNITS, "a guard and the units 
 void overlap_begin_set(struct client_queue *q, enum batch_class class)
 {
     /* Under PBFT, replicas keep no record of a batch for a guard to find. */
-    q->order.is_open = q->n->cluster_version >= FEATURE_OVERLAPPING_BATCHES && !cache_here(q->n)->is_bft &&
-                       (class == CLASS_READS || class == CLASS_WRITES) && q->single_sends == 0 &&
-                       q->set.closed_sets == 0;
+    q->order.is_open = !cache_here(q->n)->is_bft && (class == CLASS_READS || class == CLASS_WRITES) &&
+                       q->single_sends == 0 && q->set.closed_sets == 0;
     q->set.closed_sets -= q->set.closed_sets > 0 ? 1 : 0;
     q->set.class = class;
     q->set.n_lasts = 0;

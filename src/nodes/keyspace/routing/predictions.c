@@ -10,7 +10,6 @@
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/queue_node/queue_usage.h"
-#include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/scripting.h"
 #include "nodes/keyspace/routing/route_command.h"
@@ -36,17 +35,14 @@ static bool is_full(const struct node_group *g, uint32_t database, uint64_t byte
 static bool may_drain(const struct call *c)
 {
     uint32_t database = memory_charged_database(c->cmd, c->argv, c->argc, c->conn->db);
-    uint32_t version = c->n->cluster_version;
     struct queue_usage usage[DATABASES];
     queue_node_usage(c->n, usage); /* The periodic measurement may not include a new topic yet. */
-    return version >= FEATURE_TENANTS &&
-           (usage[database].memory > 0 || access_is_worker(c->conn) ||
-            (version < FEATURE_OVERDRAFT && allowances_may_admit(c->cmd, c->argv, c->argc, true)));
+    return usage[database].memory > 0 || access_is_worker(c->conn);
 }
 
 bool predict_out_of_memory(struct call *c, bool *is_behind)
 {
-    if (!c->n->doors->use_engine || !(c->cmd->traits & TRAIT_GROWS) || c->cmd->names[0].kind != NAME_KEY) {
+    if (!(c->cmd->traits & TRAIT_GROWS) || c->cmd->names[0].kind != NAME_KEY) {
         return false;
     }
     uint64_t bytes = 0;

@@ -122,11 +122,6 @@ struct group_span engine_groups_of(const struct call *c)
 
 bool engine_fits_transaction(struct call *c, const char *word)
 {
-    /* If the command failed only in EXEC, the rest of the transaction would take effect without it. */
-    if (!c->n->doors->use_engine && c->cmd->exec != NULL && c->cmd->names[0].kind == NAME_KEY) {
-        engine_refuse_unavailable(c);
-        return false;
-    }
     if (c->cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES) &&
         (engine_groups_of(c).count > 1 || c->n->layout.streams_apart)) {
         call_error(c, word, SPREAD_DATABASE_TEXT, c->cmd->name);
@@ -169,10 +164,6 @@ void route_put_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t
 static void transaction_add_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t was)
 {
     (was & WATCH_UNPLACED ? split_transaction_watch : route_put_watch)(t, key, index, was);
-    if (t->n->layout.streams_apart && !(was & (WATCH_UNPLACED | CACHE_WAS_THERE))) {
-        /* A WATCH from before the upgrade did not look at the stream group. */
-        split_transaction_watch(t, key, WATCH_INDEX_UNKNOWN, WATCH_OF_STREAM);
-    }
 }
 
 static bool transaction_add_step(struct transaction *t, const struct transaction_step *s)
@@ -367,8 +358,7 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
 {
     const struct cacher *lines = cache_here(c->n)->cacher;
     /* A line holds no long value, and a write through it must fit an entry. An MSET may have been split into SETs. */
-    if ((e->join == NULL ? c->large : e->argv[e->argc - 1].len > LIMIT_VALUE_BYTES) &&
-        c->n->cluster_version >= FEATURE_LONG_COMMANDS) {
+    if (e->join == NULL ? c->large : e->argv[e->argc - 1].len > LIMIT_VALUE_BYTES) {
         return false;
     }
     if (c->n->opt.cache_back) {
@@ -376,14 +366,11 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
     }
     if (e->cmd->flags & CMD_WRITE) {
         /* The leader's invalidations say whose write has caused them, which a tracking client needs to know. */
-        if (cache_conn(c->conn)->tracking && c->n->cluster_version >= FEATURE_REDIS_7_4) {
+        if (cache_conn(c->conn)->tracking) {
             return false;
         }
-        /* Only a read makes the node cache a key. The exception is for NOLOOP under an older leader, which needs the
-         * line to tell the client's own writes from those of others (cacher_listen.c). */
-        return cache_conn(c->conn)->track_noloop
-                   ? !cacher_has_waiters(lines, at, key)
-                   : cacher_has_copy(lines, at, key) && !will_change_nothing(c->n, e, at.group);
+        /* Only a read makes the node cache a key. */
+        return cacher_has_copy(lines, at, key) && !will_change_nothing(c->n, e, at.group);
     }
     /* A read does not wait for the writes of other clients, of which a hot key always has some. CACHE.GET does, because
      * it reports on the line. */
@@ -463,10 +450,6 @@ bool engine_find_group(struct call *c, uint32_t *group)
 /* Returns true if the command can be routed. Otherwise it replies with an error. */
 static bool is_routable(struct call *c, const struct engine_call *e, const struct command_keys *keys)
 {
-    if (!c->n->doors->use_engine) {
-        engine_refuse_unavailable(c);
-        return false;
-    }
     bool valid = route_has_whole_pairs(c, e) && keys_are_valid(c, e, keys);
     syn_assert(valid || e->join == NULL);
     return valid;

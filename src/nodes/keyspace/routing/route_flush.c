@@ -78,7 +78,7 @@ static const struct gather_kind FLUSH = {
 /* Returns true if the group may have so many cached copies that its leader should recall them first. */
 static bool needs_recall(const struct node *n, uint32_t group, uint32_t database)
 {
-    if (n->cluster_version < FEATURE_DATABASE_TABLES || n->opt.cache_back || cache_here(n)->is_bft) {
+    if (n->opt.cache_back || cache_here(n)->is_bft) {
         return false;
     }
     const struct cache_sm *store = cache_machine(&n->groups[group]);

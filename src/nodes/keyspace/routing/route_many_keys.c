@@ -70,7 +70,7 @@ static void read_at_leader(struct call *c)
     }
 }
 
-/* Returns true if a command on several keys fits a unit of cluster version 8, which is never uploaded. */
+/* Returns true if a command on several keys is so small that its unit is never uploaded. */
 static bool fits_one_entry(const struct call *c)
 {
     size_t bytes = 0;
@@ -106,8 +106,8 @@ static void submit_each_key(struct call *c)
  * usual path, which does not limit their sum. */
 static bool reads_own_replica(const struct call *c, uint32_t group)
 {
-    return c->n->groups[group].may.grant_leases && c->n->cluster_version >= FEATURE_LEASE_READS &&
-           !cache_conn(c->conn)->tracking && predict_short_values(c->n, group, c->argv + 1, c->argc - 1);
+    return c->n->groups[group].may.grant_leases && !cache_conn(c->conn)->tracking &&
+           predict_short_values(c->n, group, c->argv + 1, c->argc - 1);
 }
 
 /* Reads keys of one group at one moment: from their copies if all are cached, and otherwise at the leader. */
@@ -147,14 +147,10 @@ static enum keys_path choose_keys_path(const struct call *c, const struct comman
     if (c->n->layout.streams_apart && c->cmd->traits & TRAIT_ANY_TYPE) {
         return c->cmd->flags & CMD_WRITE ? KEYS_SPLIT_DELETE : KEYS_ONE_BY_ONE;
     }
-    bool any_size = c->n->cluster_version >= FEATURE_LONG_COMMANDS;
-    if (c->cmd->flags & CMD_WRITE) {
-        return any_size || fits_one_entry(c) ? KEYS_ONE_COMMAND : KEYS_ONE_BY_ONE;
-    }
-    if (any_size && (c->large || !fits_one_entry(c))) {
+    if (c->cmd->flags & CMD_WRITE || c->large || !fits_one_entry(c)) {
         return KEYS_ONE_COMMAND;
     }
-    bool fits_portion = !c->large && keys->n <= bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
+    bool fits_portion = keys->n <= bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
     return keys->n > 1 && fits_portion ? KEYS_READ_TOGETHER : KEYS_ONE_BY_ONE;
 }
 

@@ -11,8 +11,7 @@ bool engine_takes_release(const struct call *c, uint32_t group)
 {
     /* A release passes a blocked command instead of waiting behind it. With write-back, most writes need no commit. */
     return c->transaction == NULL && c->conn->kind == DOOR_RESP && client_queue_ends_in_write(c->conn, group) &&
-           c->n->cluster_version >= FEATURE_OVERLAPPING_BATCHES && !cache_here(c->n)->is_bft && !c->n->opt.cache_back &&
-           !pipeline_is_blocked(c->conn);
+           !cache_here(c->n)->is_bft && !c->n->opt.cache_back && !pipeline_is_blocked(c->conn);
 }
 
 void engine_submit_release(struct call *c, uint32_t group, slice_t op)

@@ -88,9 +88,8 @@ void handle_list(struct call *c)
 void handle_short_read(struct call *c)
 {
     const struct node *n = c->n;
-    uint32_t since = slice_ieq(c->argv[0], "DBSIZE") ? FEATURE_LEASE_READS : FEATURE_DATABASE_TABLES;
-    bool uses_engine = n->cluster_version >= since && n->layout.has_keys && !n->layout.streams_apart &&
-                       !n->opt.cache_back && engine_groups_of(c).count == 1;
+    bool uses_engine =
+        n->layout.has_keys && !n->layout.streams_apart && !n->opt.cache_back && engine_groups_of(c).count == 1;
     if (call_take_turn(c, uses_engine)) {
         (uses_engine ? engine_handle : handle_list)(c);
     }

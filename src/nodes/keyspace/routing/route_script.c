@@ -51,25 +51,20 @@ void scripts_put_caller(const struct call *c, bool text_needs_counts, struct buf
     if (c->transaction != NULL && c->transaction->script_info.len > 0) {
         return;
     }
-    bool has_ttl = c->n->opt.lock_ttl_ms != LOCK_TTL_MS_DEFAULT && c->n->cluster_version >= FEATURE_LONG_COMMANDS;
-    bool has_seed = c->n->cluster_version >= FEATURE_SCRIPT_SEEDS;
+    bool has_ttl = c->n->opt.lock_ttl_ms != LOCK_TTL_MS_DEFAULT;
     struct buf counts = {0};
-    if (c->n->cluster_version >= FEATURE_REDIS_7_4) {
-        receiver_counts_put(c, text_needs_counts || c->transaction != NULL, &counts);
-    }
-    buf_put_u8(out, (has_ttl ? SCRIPT_INFO_LOCK_TTL : 0) | (has_seed ? SCRIPT_INFO_SEED : 0) |
-                        (counts.len > 0 ? SCRIPT_INFO_RECEIVERS : 0));
+    receiver_counts_put(c, text_needs_counts || c->transaction != NULL, &counts);
+    buf_put_u8(out,
+               (has_ttl ? SCRIPT_INFO_LOCK_TTL : 0) | SCRIPT_INFO_SEED | (counts.len > 0 ? SCRIPT_INFO_RECEIVERS : 0));
     buf_put_u64(out, access_id_user(c));
     put_rules(c, out);
     if (has_ttl) {
         buf_put_u64(out, c->n->opt.lock_ttl_ms);
     }
-    if (has_seed) {
-        /* The keyed hash keeps the output of the node's generator out of the log. */
-        uint8_t drawn[sizeof(uint64_t)];
-        le64_put(drawn, prng_u64(&c->n->prng));
-        buf_put_u64(out, hash_bytes(c->n->hash_key, slice_of(drawn, sizeof drawn)) | 1);
-    }
+    /* The keyed hash keeps the output of the node's generator out of the log. */
+    uint8_t drawn[sizeof(uint64_t)];
+    le64_put(drawn, prng_u64(&c->n->prng));
+    buf_put_u64(out, hash_bytes(c->n->hash_key, slice_of(drawn, sizeof drawn)) | 1);
     if (counts.len > 0) {
         buf_put_bytes(out, buf_slice(&counts));
         buf_fini(&counts);

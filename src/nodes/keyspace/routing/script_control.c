@@ -152,7 +152,7 @@ void script_control_handle(struct call *c)
         call_error(c, "ERR",
                    "nodes run this lock library's script as plain commands, so it cannot be denied: restrict its user "
                    "with ACL SETUSER");
-    } else if (arg_needs_version(c, "the list of denied scripts", FEATURE_SCRIPT_CONTROL) && call_alone(c)) {
+    } else if (call_alone(c)) {
         begin(c, change, slice_str(sha));
     }
 }

@@ -9,7 +9,7 @@
 #include "nodes/legacy/replay/transactions.h"
 
 #include "communication/resp.h"
-#include "nodes/legacy/replay/cache_writes.h"
+#include "nodes/legacy/replay/script_entries.h"
 
 /* Under PBFT, the request id in the part's head must be all zeros, because only the whole transaction gets a reply. A
  * part that carried another node's request id would answer that node's request. */

@@ -6,7 +6,7 @@
 #include "nodes/legacy/replay/cache_entries.h"
 #include "nodes/service.h"
 
-/* The cache's transaction hooks. They lack add_op, because only the old handlers build such a part. */
+/* The cache's transaction hooks. They lack add_op, because no such part is built any more. */
 extern const struct txn_ops CACHE_TXN_OPS;
 
 /* An ATOMIC entry begins with a u8 kind and three u64 fields that identify the request (cache_put_head), which make up

@@ -1,10 +1,9 @@
-/* Defers cache entries with scripts while their group's work budget is spent (cache_node/script_budget.h). */
+/* Implements script_entries.h. */
+#include "nodes/legacy/replay/script_entries.h"
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/replay/cache_entries.h"
-#include "nodes/legacy/replay/cache_writes.h"
 #include "nodes/legacy/replay/transactions.h"
-#include "nodes/cache_node/cache_service.h"
 
 static bool has_script(slice_t op)
 {
@@ -30,20 +29,11 @@ bool script_budget_defers(const struct node_group *g, slice_t op)
     return has_script(op) && cache_sm_scripts_must_wait(cache_machine(g));
 }
 
-bool legacy_skip_script(struct node *n, struct node_group *g, const struct applied_op *e)
+bool legacy_skips_script(const struct node_group *g, slice_t op)
 {
-    if (!script_budget_defers(g, e->op)) {
-        return false;
-    }
-    struct reader r = reader_of(e->op);
+    struct reader r = reader_of(op);
     reader_u8(&r);
-    struct request_id req = request_id_read(&r);
-    if (cache_sm_knows(cache_machine(g), req)) {
-        return false; /* Applying a duplicate only resends its reply. */
-    }
-    cache_dropped(n, g, e->index, e->op);
-    group_send_deferred(n, g, e, req);
-    return true;
+    return script_budget_defers(g, op) && !cache_sm_knows(cache_machine(g), request_id_read(&r));
 }
 
 static bool belongs_to(slice_t payload, uint8_t service_id)
@@ -77,10 +67,4 @@ bool legacy_entry_is_costly(const struct node_group *g, slice_t payload)
 {
     slice_t op;
     return find_cache_op(payload, &op) && has_script(op) && !cache_sm_scripts_must_wait(cache_machine(g));
-}
-
-bool legacy_transaction_is_retryable(slice_t payload)
-{
-    slice_t op;
-    return find_cache_op(payload, &op) && cache_write_is_retryable(op);
 }

@@ -9,7 +9,7 @@
  * therefore carries nothing that a faulty node could forge. */
 #include "nodes/legacy/replay/stream_adoption.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/keyspace/host/stream_links.h"
 #include "nodes/legacy/replay/queue_keys.h"
@@ -146,8 +146,7 @@ void stream_adoption_continue(struct node *n, struct node_group *g)
     const struct group_queue *q = group_queue(g);
     bool adopts = streams_await_adoption(g);
     uint32_t group = g->id;
-    if (cluster_version_of(n, g) < engine_first_version(n) || q->adoption_asks ||
-        !leader_entry_can_propose(n, g, &q->adoption)) {
+    if (!floor_is_reached(n) || q->adoption_asks || !leader_entry_can_propose(n, g, &q->adoption)) {
         return;
     }
     if (directory == NULL) {

@@ -1,4 +1,4 @@
-/* Encodes and decodes the log entry of a transaction. transactions.h describes the format. */
+/* Decodes the log entry of a transaction. transactions.h describes the format. */
 #include "nodes/legacy/replay/transactions.h"
 
 /* Reads one part. Returns false unless its first byte is above that of the previous part, and is the main ID of a
@@ -25,17 +25,4 @@ bool transaction_decode(slice_t op, struct transaction_entry *e)
         }
     }
     return reader_done(&r) && e->n > 0 && e->req.origin != 0;
-}
-
-void transaction_encode(struct buf *out, struct request_id req, uint64_t low, const struct buf all[SERVICE_IDS])
-{
-    request_id_put(out, req);
-    buf_put_u64(out, low);
-    for (uint8_t id = 0; id < SERVICE_IDS; id++) {
-        if (all[id].len > 0) {
-            buf_put_u32(out, (uint32_t)all[id].len + 1);
-            buf_put_u8(out, id);
-            buf_append_slice(out, buf_slice(&all[id]));
-        }
-    }
 }

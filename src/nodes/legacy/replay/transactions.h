@@ -44,30 +44,11 @@ struct transaction_entry {
 /* Decodes `op`, the operation after its first byte. The parts in *e point into `op`. Returns false if it is malformed,
  * or names a service that does not support transactions. */
 bool transaction_decode(slice_t op, struct transaction_entry *e);
-/* Appends the operation without its first byte. `all` holds the parts, indexed by service ID; empty ones are
- * omitted. */
-void transaction_encode(struct buf *out, struct request_id req, uint64_t low, const struct buf all[SERVICE_IDS]);
 /* Returns true if some part of the transaction may create a key called `name`. */
 bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g, slice_t name);
 
-/* Handles FORWARD_NEED_ATTACH, a group's answer that it does not know the session that the transaction `r` uses. The
- * service whose part uses the session registers it with the group and sends `r` again. Returns false if no part uses a
- * session. */
-bool transaction_register_session(struct node *n, struct request *r);
-
-/* Tells the requesting node to send request `req` again, because all replicas skipped its entry `e` without executing
- * it. This happens when the group has used up its work budget for scripts. */
-void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req);
-
-/* The hooks of struct service for entries and requests that begin with SERVICE_OLD_TRANSACTION. */
+/* The hooks of struct service for entries that begin with SERVICE_OLD_TRANSACTION. */
 bool legacy_transaction_authorize(const struct node_group *g, const struct applied_op *e);
 void legacy_transaction_apply(struct node *n, struct node_group *g, const struct applied_op *e);
-bool legacy_transaction_intercept(struct node *n, struct node_group *g, const struct leader_request *a,
-                                  enum forward_status *st);
-void legacy_transaction_proposed(struct node *n, struct node_group *g, const struct leader_request *a);
-
-/* These answer services_entry_is_costly() and services_write_is_retryable() for payloads in the old formats. */
-bool legacy_entry_is_costly(const struct node_group *g, slice_t payload);
-bool legacy_transaction_is_retryable(slice_t payload);
 
 #endif

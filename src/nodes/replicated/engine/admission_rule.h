@@ -35,11 +35,9 @@ static inline const struct admission_rule *admission_rule_of(uint32_t cluster_ve
     return cluster_version >= FEATURE_OVERDRAFT ? &OVERDRAFT_RULE : &ALLOWANCE_RULE;
 }
 
-/* Only cluster version 11 needs these. The first two end its allowances when a database has room again. The third
- * returns true if it may take the command for a worker's. */
+/* Only cluster version 11 needs these, which end its allowances when a database has room again. */
 void allowances_note_room(struct cache_sm *keys, uint32_t database);
 void allowances_follow_levels(struct cache_sm *keys, const struct tenant_levels *levels);
-bool allowances_may_admit(const struct command *cmd, const slice_t *argv, uint32_t argc, bool in_transaction);
 
 /* Returns true if the database has used half of an overdraft, so that the pops of its workers must find nothing. */
 bool database_withholds_jobs(const struct cache_sm *keys, const struct tenant_levels *levels, uint32_t database);

@@ -247,12 +247,6 @@ void allowances_follow_levels(struct cache_sm *keys, const struct tenant_levels 
 
 /* --- The rule */
 
-bool allowances_may_admit(const struct command *cmd, const slice_t *argv, uint32_t argc, bool in_transaction)
-{
-    return in_transaction ? drain_class_of_step(cmd, argv, argc) != DRAIN_NONE
-                          : command_moves_element(cmd) || drain_class_of_command(cmd, argv, argc) != DRAIN_NONE;
-}
-
 const struct admission_rule ALLOWANCE_RULE = {.memory_admits_transaction = admits_transaction,
                                               .memory_admits_script = admits_flagged_script,
                                               .memory_admits_call = admits_call,
