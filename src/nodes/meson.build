@@ -1,5 +1,5 @@
 subdir('legacy')
-dedup_files = legacy_replay_files['dedup'] + files(
+dedup_files = files(
   'state_machine/counts.c',
   'state_machine/dedup.c',
   'state_machine/idem.c',

@@ -105,7 +105,7 @@ struct machine_ops {
      * Appends n_head_parts length-prefixed parts to `head`, and to `files` the files that must be durable on this disk
      * together with the snapshot (EF_SNAP_ATTACH). If `files` is NULL, the snapshot will not be stored, and `head` must
      * receive only data that is identical on all replicas. */
-    void (*snapshot_begin)(void *m, uint32_t cluster_version, struct buf *head, struct buf *files);
+    void (*snapshot_begin)(void *m, struct buf *head, struct buf *files);
     /* Appends the snapshot's next piece, of about `bytes` bytes, to `out`. Sets *id to one of the service's IDs, which
      * is stored with the piece and passed to restore_piece. Returns true if this was the last piece. */
     bool (*snapshot_step)(void *m, size_t bytes, struct buf *out, uint8_t *id);

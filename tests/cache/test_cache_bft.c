@@ -119,7 +119,7 @@ static void test_votes_on_the_memory_limit(void **state)
     vote(3, 0, 0);
     vote(1, 700, 0);
     vote(2, 800, 800);
-    cache_sm_snapshot_begin(m, 4);
+    cache_sm_snapshot_begin(m);
     while (!cache_sm_snapshot_step(m, 100, &saved)) {
     }
     cache_sm_free(m);
@@ -211,10 +211,10 @@ static void test_equal_snapshots(void **state)
             set(key, slice_of(value, sizeof value));
         }
         if (round == 0) {
-            cache_sm_snapshot_begin(m, 4);
+            cache_sm_snapshot_begin(m);
             while (!cache_sm_snapshot_step(m, BIG, &whole)) {
             }
-            cache_sm_snapshot_begin(m, 4);
+            cache_sm_snapshot_begin(m);
             cache_sm_snapshot_step(m, 100, &slow);
         }
     }

@@ -104,7 +104,7 @@ static void change_something(struct world *w)
 
 static void write_snapshot(struct cache_sm *store, struct buf *out)
 {
-    cache_sm_snapshot_begin(store, FEATURE_ENGINE);
+    cache_sm_snapshot_begin(store);
     while (!cache_sm_snapshot_step(store, 1 << 20, out)) {
     }
 }
@@ -120,12 +120,12 @@ static void test_snapshot_shows_its_start_whatever_changes(void **state)
         for (int i = 0; i < 30; i++) {
             change_something(&w);
         }
-        cache_sm_snapshot_begin(w.store, FEATURE_ENGINE);
+        cache_sm_snapshot_begin(w.store);
         change_something(&w);
         cache_sm_snapshot_abort(w.store);
         uint64_t digest = cache_sm_digest(w.store);
         write_snapshot(w.store, &quiet);
-        cache_sm_snapshot_begin(w.store, FEATURE_ENGINE);
+        cache_sm_snapshot_begin(w.store);
         do {
             change_something(&w);
         } while (!cache_sm_snapshot_step(w.store, 8192, &busy));

@@ -236,7 +236,7 @@ static void test_a_restored_replica_folds_the_same_guards(void **state)
     struct buf saved = {0};
     run("+OK", "SET {db#1}gone v PX 1 FENCE report 50");
     write_jobs(0, 20000, UINT32_MAX, 2, "+OK");
-    cache_sm_snapshot_begin(w.memory, FEATURE_ENGINE);
+    cache_sm_snapshot_begin(w.memory);
     while (!cache_sm_snapshot_step(w.memory, 4096, &saved)) {
     }
     w.copy = memory_new(8, FEATURE_ENGINE);

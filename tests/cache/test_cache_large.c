@@ -338,7 +338,7 @@ static void test_a_transaction_cannot_return_a_large_value(void **state)
 
 static void take_snapshot(struct cache_sm *m, struct buf *out)
 {
-    cache_sm_snapshot_begin(m, 6);
+    cache_sm_snapshot_begin(m);
     while (!cache_sm_snapshot_step(m, 100 * 1000, out)) {
     }
 }
@@ -358,7 +358,7 @@ static void test_snapshot(void **state)
     assert_text(send_part(3, 0, PART), "+OK");
     assert_text(send_part(3, 2 * PART, PART), "+OK");
     take_snapshot(w.memory[1], &whole);
-    cache_sm_snapshot_begin(w.memory[0], 6);
+    cache_sm_snapshot_begin(w.memory[0]);
     bool done = cache_sm_snapshot_step(w.memory[0], 100 * 1000, &sliced);
     assert_false(done);
     assert_text(send_part(3, PART, PART), "+OK");
@@ -428,7 +428,7 @@ static void test_an_edit_does_not_change_a_running_snapshot(void **state)
     edit(1);
     edit(2);
     take_snapshot(w.memory[1], &expected);
-    cache_sm_snapshot_begin(w.memory[0], 6);
+    cache_sm_snapshot_begin(w.memory[0]);
     assert_false(cache_sm_snapshot_step(w.memory[0], 1000, &actual));
     edit(3);
     edit(4);

@@ -9,7 +9,7 @@
 static void restore_second_from_first(void)
 {
     struct buf saved = {0};
-    cache_sm_snapshot_begin(mem.sm[0], 2);
+    cache_sm_snapshot_begin(mem.sm[0]);
     while (!cache_sm_snapshot_step(mem.sm[0], 4096, &saved)) {
     }
     cache_sm_free(mem.sm[1]);

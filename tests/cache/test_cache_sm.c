@@ -305,7 +305,7 @@ static void step_snapshot(void)
 {
     if (!mem.logging) {
         buf_clear(&saved);
-        cache_sm_snapshot_begin(mem.sm[0], 1 + (uint32_t)prng_below(&mem.g, 2));
+        cache_sm_snapshot_begin(mem.sm[0]);
         saved_digest = cache_sm_digest(mem.sm[0]);
         mem.logging = true;
     } else if (prng_below(&mem.g, 20) == 0) {
@@ -381,7 +381,7 @@ static void test_damaged_snapshot(void **state)
     for (int i = 0; i < 200; i++) {
         step_batch();
     }
-    cache_sm_snapshot_begin(mem.sm[0], 1 + (uint32_t)prng_below(&mem.g, 2));
+    cache_sm_snapshot_begin(mem.sm[0]);
     while (!cache_sm_snapshot_step(mem.sm[0], 1000, &saved)) {
     }
     for (int i = 0; i < 3000; i++) {

@@ -271,7 +271,7 @@ static void test_bound_moves(void **state)
     set_value("b", 1, oom);
     set_value("a", 899, ":1\r\n");
     cache_sm_stats(mem.sm[0], &before);
-    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
+    cache_sm_snapshot_begin(mem.sm[0]);
     while (!cache_sm_snapshot_step(mem.sm[0], 100, &saved)) {
     }
     cache_sm_free(mem.sm[1]);
@@ -347,7 +347,7 @@ static void test_order(void **state)
     mem_put_head(CACHE_ENTRY_CLEAR);
     mem_apply();
     assert_true(cache_sm_wants_order(mem.sm[0]));
-    cache_sm_snapshot_begin(mem.sm[0], 2);
+    cache_sm_snapshot_begin(mem.sm[0]);
     say_number(CACHE_ENTRY_ORDER, 5); /* while a snapshot reads the table */
     mem_assert_reply("+OK\r\n");
     while (!cache_sm_snapshot_step(mem.sm[0], 100, &saved)) {
@@ -356,7 +356,7 @@ static void test_order(void **state)
     set_keys();
     assert_true(scan_in_turns());
     buf_clear(&saved);
-    cache_sm_snapshot_begin(mem.sm[0], 2);
+    cache_sm_snapshot_begin(mem.sm[0]);
     while (!cache_sm_snapshot_step(mem.sm[0], 100, &saved)) {
     }
     cache_sm_free(mem.sm[1]);
@@ -450,10 +450,10 @@ static void test_many_snapshots(void **state)
         if (i < 6) {
             mem_run_op(mem_key(i), FAKE_SET, 0, "x");
         }
-        cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
+        cache_sm_snapshot_begin(mem.sm[0]);
         cache_sm_snapshot_abort(mem.sm[0]);
     }
-    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
+    cache_sm_snapshot_begin(mem.sm[0]);
     while (!cache_sm_snapshot_step(mem.sm[0], 100, &saved)) {
     }
     assert_true(cache_sm_restore_piece(fresh, buf_slice(&saved)) && cache_sm_restore_end(fresh));

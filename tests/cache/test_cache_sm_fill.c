@@ -340,7 +340,7 @@ static void test_model(void **state)
             stats();
         }
         if (!mem.logging && i % 50 == 0) {
-            cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
+            cache_sm_snapshot_begin(mem.sm[0]);
             mem.logging = true;
         } else if (mem.logging && cache_sm_snapshot_step(mem.sm[0], 64, &saved)) {
             mem.logging = false;
@@ -365,7 +365,7 @@ static void test_damaged_snapshot(void **state)
         right(mem_key(i + 20), FILL_MS);
     }
     assert_true(fill(mem_key(9), right(mem_key(9), FILL_MS)));
-    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
+    cache_sm_snapshot_begin(mem.sm[0]);
     while (!cache_sm_snapshot_step(mem.sm[0], 1000, &saved)) {
     }
     uint32_t whole = 0;
@@ -397,7 +397,7 @@ static void test_stale_of_existing_key(void **state)
     for (uint32_t k = 1; k <= 2; k++) {
         struct cache_sm *m = mem_new(3, 0);
         buf_clear(&saved);
-        cache_sm_snapshot_begin(mem.sm[0], 2);
+        cache_sm_snapshot_begin(mem.sm[0]);
         while (!cache_sm_snapshot_step(mem.sm[0], 1000, &saved)) {
         }
         size_t end = saved.len - END_RECORD_BYTES, total = saved.len, at = record_begin(&saved, REC_STALE);
@@ -417,7 +417,7 @@ static void test_stale_of_existing_key(void **state)
 static void restore_second_replica(void)
 {
     struct buf saved = {0};
-    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
+    cache_sm_snapshot_begin(mem.sm[0]);
     while (!cache_sm_snapshot_step(mem.sm[0], 1000, &saved)) {
     }
     cache_sm_free(mem.sm[1]);
@@ -501,7 +501,7 @@ static void test_renewal_during_snapshot(void **state)
         tokens[k] = right(mem_key(k), FILL_MS);
     }
     uint64_t digest = cache_sm_digest(mem.sm[0]), fill_ms = FILL_MS;
-    cache_sm_snapshot_begin(mem.sm[0], CLUSTER_VERSION_NEWEST);
+    cache_sm_snapshot_begin(mem.sm[0]);
     do {
         uint32_t k = (uint32_t)(++fill_ms % KEYS);
         assert_true(renew(mem_key(k), tokens[k], fill_ms));

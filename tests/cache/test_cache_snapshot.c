@@ -63,10 +63,10 @@ static void step(void)
     mem_apply();
 }
 
-static void all_at_once(struct cache_sm *m, uint32_t version, struct buf *out)
+static void all_at_once(struct cache_sm *m, struct buf *out)
 {
     buf_clear(out);
-    cache_sm_snapshot_begin(m, version);
+    cache_sm_snapshot_begin(m);
     while (!cache_sm_snapshot_step(m, 1 << 20, out)) {
     }
 }
@@ -90,15 +90,15 @@ static struct cache_sm *restored(slice_t snapshot)
 
 /* Compares a snapshot written in steps with one written at once. Then rebuilds the second replica from a snapshot of
  * the first, and checks that both write equal snapshots after further entries. */
-static void run_once(uint64_t seed, uint32_t version)
+static void run_once(uint64_t seed)
 {
     struct buf whole = {0}, sliced = {0};
     prng_init(&mem.g, seed);
     for (int i = 0; i < STEPS_BEFORE; i++) {
         step();
     }
-    all_at_once(mem.sm[1], version, &whole);
-    cache_sm_snapshot_begin(mem.sm[0], version);
+    all_at_once(mem.sm[1], &whole);
+    cache_sm_snapshot_begin(mem.sm[0]);
     bool done = false;
     for (int i = 0; i < STEPS_LATER || !done; i++) {
         size_t before = sliced.len, most = prng_below(&mem.g, 400);
@@ -107,14 +107,14 @@ static void run_once(uint64_t seed, uint32_t version)
         step();
     }
     assert_true(slice_eq(buf_slice(&whole), buf_slice(&sliced)));
-    all_at_once(mem.sm[0], 2, &whole);
+    all_at_once(mem.sm[0], &whole);
     cache_sm_free(mem.sm[1]);
     mem.sm[1] = restored(buf_slice(&whole));
     for (int i = 0; i < STEPS_LATER; i++) {
         step();
     }
-    all_at_once(mem.sm[0], 2, &whole);
-    all_at_once(mem.sm[1], 2, &sliced);
+    all_at_once(mem.sm[0], &whole);
+    all_at_once(mem.sm[1], &sliced);
     assert_true(slice_eq(buf_slice(&whole), buf_slice(&sliced)));
     buf_fini(&whole);
     buf_fini(&sliced);
@@ -135,7 +135,7 @@ static void a_snapshot_has_the_state_at_its_start(void **state)
         mem.is_newest = seed % 3 > 0;
         machine_version = mem.is_newest ? CLUSTER_VERSION_NEWEST : FEATURE_BFT; /* PBFT still hashes such snapshots. */
         same_tables();
-        run_once(seed, machine_version);
+        run_once(seed);
         mem_end(state);
         mem_begin(state);
     }
@@ -187,7 +187,7 @@ static void fill(struct cache_sm *m)
 
 static void begin(void *m)
 {
-    cache_sm_snapshot_begin(m, 2);
+    cache_sm_snapshot_begin(m);
 }
 
 static bool next(void *m, size_t max, struct buf *to)
@@ -223,7 +223,7 @@ static void no_step_is_long_at_the_limits(void **state)
     /* Touch the buffer first, so that page faults are not timed. */
     memset(buf_reserve(&snapshot, 100 << 20), 0, 100 << 20);
     clock_t began = clock();
-    cache_sm_snapshot_begin(m, 2);
+    cache_sm_snapshot_begin(m);
     steps_add(&writing, began);
     steps_assert_small(&m->snap_writer);
     for (bool done = false; !done;) {

@@ -566,7 +566,7 @@ static void forget_snapshot(void)
 static void step_snapshot(void)
 {
     if (!w.saving) {
-        cache_sm_snapshot_begin(w.first, CLUSTER_VERSION_NEWEST);
+        cache_sm_snapshot_begin(w.first);
         w.snapshot_digest = cache_sm_digest(w.first);
         w.saving = true;
     } else if (below(30) == 0) {

@@ -93,7 +93,7 @@ static void free_models(struct buf *models)
 
 static void write_snapshot(struct world *w, struct buf *out)
 {
-    cache_sm_snapshot_begin(w->store, CLUSTER_VERSION_NEWEST);
+    cache_sm_snapshot_begin(w->store);
     while (!cache_sm_snapshot_step(w->store, 1 << 20, out)) {
     }
 }
@@ -189,7 +189,7 @@ static void test_a_snapshot_shows_its_start_while_strings_are_edited(void **stat
         struct buf quiet = {0}, busy = {0};
         uint64_t digest = cache_sm_digest(w.store);
         write_snapshot(&w, &quiet);
-        cache_sm_snapshot_begin(w.store, CLUSTER_VERSION_NEWEST);
+        cache_sm_snapshot_begin(w.store);
         do {
             edit_something(&w, &prng, models);
         } while (!cache_sm_snapshot_step(w.store, 512, &busy));

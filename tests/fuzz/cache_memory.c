@@ -37,7 +37,7 @@ static void apply(struct cache_sm *m, struct reader *r)
 
 static void save(struct cache_sm *m, struct buf *out)
 {
-    cache_sm_snapshot_begin(m, 2);
+    cache_sm_snapshot_begin(m);
     while (!cache_sm_snapshot_step(m, 64, out)) {
     }
 }

@@ -83,7 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct lock_sm *sm = machine_new(), *again = machine_new();
     struct buf snapshot = {0};
     apply(sm, &r);
-    lock_sm_snapshot_begin(sm, CLUSTER_VERSION_NEWEST);
+    lock_sm_snapshot_begin(sm);
     while (!lock_sm_snapshot_step(sm, 64, &snapshot)) {
     }
     if (changed) {

@@ -407,7 +407,7 @@ void world_show(struct world *w, const char *resource, struct buf *out)
 
 void world_snapshot(struct world *w, struct buf *out)
 {
-    lock_sm_snapshot_begin(w->sm, w->rules);
+    lock_sm_snapshot_begin(w->sm);
     while (!lock_sm_snapshot_step(w->sm, 256, out)) {
     }
 }

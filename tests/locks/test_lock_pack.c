@@ -65,7 +65,7 @@ static void a_snapshot_keeps_a_holder_that_releases_meanwhile(void **state)
     world_do(&w, "a acquire r S");
     world_do(&w, "b acquire r S");
     uint64_t hash = lock_sm_state_hash(w.sm);
-    lock_sm_snapshot_begin(w.sm, CLUSTER_VERSION_NEWEST);
+    lock_sm_snapshot_begin(w.sm);
     world_do(&w, "a release r");
     while (!lock_sm_snapshot_step(w.sm, 100, &snapshot)) {
     }

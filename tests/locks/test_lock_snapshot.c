@@ -158,10 +158,10 @@ static void count(const struct lock_sm *sm)
     }
 }
 
-static void all_at_once(struct lock_sm *sm, uint32_t version, struct buf *out)
+static void all_at_once(struct lock_sm *sm, struct buf *out)
 {
     buf_clear(out);
-    lock_sm_snapshot_begin(sm, version);
+    lock_sm_snapshot_begin(sm);
     while (!lock_sm_snapshot_step(sm, 1 << 20, out)) {
     }
 }
@@ -191,10 +191,10 @@ static void run_once(uint64_t seed, uint32_t version, uint32_t group)
     for (int i = 0; i < OPS_BEFORE; i++) {
         step(&r, &op);
     }
-    all_at_once(r.sm, version, &whole);
+    all_at_once(r.sm, &whole);
     struct lock_sm *twin = restored(&r, buf_slice(&whole));
     assert_true(lock_sm_state_hash(twin) == lock_sm_state_hash(r.sm));
-    lock_sm_snapshot_begin(r.sm, version);
+    lock_sm_snapshot_begin(r.sm);
     bool done = false;
     for (int i = 0; i < OPS_LATER || !done; i++) {
         size_t before = sliced.len, most = below(&r, PIECE_MAX);
@@ -205,8 +205,8 @@ static void run_once(uint64_t seed, uint32_t version, uint32_t group)
     }
     assert_true(slice_eq(buf_slice(&whole), buf_slice(&sliced)));
     assert_true(lock_sm_state_hash(twin) == lock_sm_state_hash(r.sm) && lock_sm_digest(twin) == lock_sm_digest(r.sm));
-    all_at_once(r.sm, 2, &whole);
-    all_at_once(twin, 2, &again);
+    all_at_once(r.sm, &whole);
+    all_at_once(twin, &again);
     assert_true(slice_eq(buf_slice(&whole), buf_slice(&again)));
     count(r.sm);
     lock_sm_free(twin);
@@ -222,7 +222,7 @@ static void a_snapshot_has_the_state_at_its_start(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
-        run_once(seed, 1 + (uint32_t)(seed % 2), seed % 3 == 0);
+        run_once(seed, seed % 2 ? CLUSTER_VERSION_NEWEST : FEATURE_BFT, seed % 3 == 0);
     }
     assert_true(seen.grants > 1000 && seen.releases > 100 && seen.timeouts > 100 && seen.deadlocks > 10 &&
                 seen.expirations > 100 && seen.forced > 100 && seen.waiters > 10 && seen.refused_malformed == 0 &&
@@ -338,7 +338,7 @@ static void no_step_is_long_at_the_limits(void **state)
     memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES);
     uint64_t hash = lock_sm_state_hash(r.sm);
     clock_t began = clock();
-    lock_sm_snapshot_begin(r.sm, 2);
+    lock_sm_snapshot_begin(r.sm);
     steps_add(&writing, began);
     steps_assert_small(&r.sm->snap_writer);
     for (bool done = false; !done;) {
@@ -372,7 +372,7 @@ static void no_step_is_long_at_the_limits(void **state)
 
 static void begin(void *m)
 {
-    lock_sm_snapshot_begin(m, 2);
+    lock_sm_snapshot_begin(m);
 }
 
 static bool next(void *m, size_t max, struct buf *out)

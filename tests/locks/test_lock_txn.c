@@ -116,7 +116,7 @@ static void any_order_leaves_a_sound_state(void **state)
             world_do(&w, prng_below(&g, 4) == 0 ? line : "time 20");
             put_random(&w, &g, &all);
             uint64_t hash = lock_sm_state_hash(w.sm);
-            lock_sm_snapshot_begin(w.sm, CLUSTER_VERSION_NEWEST);
+            lock_sm_snapshot_begin(w.sm);
             bool done = lock_sm_snapshot_step(w.sm, prng_below(&g, 600), &snapshot);
             apply(&w, &all);
             while (!done) {

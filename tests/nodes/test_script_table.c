@@ -95,7 +95,7 @@ static void test_a_snapshot_shows_the_table_as_it_began(void **state)
     }
     uint64_t hash = script_table_hash(&table), digest = table.digest;
     struct buf out = {0};
-    snap_begin(&writer, 0);
+    snap_begin(&writer);
     script_table_write_head(&table);
     for (uint32_t class = SCRIPTS_LOADED, step = 0; class < SCRIPTS_INVALID; step++) {
         class += script_table_write(&table, class, 500);

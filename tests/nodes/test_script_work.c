@@ -161,7 +161,7 @@ static void test_a_snapshot_holds_the_ceiling_and_its_restraints(void **state)
                               *copy = service_by_id(SERVICE_ENGINE)->machine->create(o.node, i);
         struct buf piece = {0};
         uint8_t id = 0;
-        service_by_id(SERVICE_ENGINE)->machine->snapshot_begin(m, FEATURE_LONG_COMMANDS, NULL, NULL);
+        service_by_id(SERVICE_ENGINE)->machine->snapshot_begin(m, NULL, NULL);
         service_by_id(SERVICE_ENGINE)->machine->snapshot_step(m, LIMIT_FRAME_BYTES, &piece, &id);
         assert_true(service_by_id(SERVICE_ENGINE)->machine->restore_piece(copy, id, buf_slice(&piece)) &&
                     service_by_id(SERVICE_ENGINE)->machine->restore_end(copy));

@@ -55,7 +55,7 @@ static void put_sessions(struct buf *out)
         lock_sm_apply(sm, i, 1, 0, buf_slice(&b), &results);
     }
     buf_clear(&b);
-    lock_sm_snapshot_begin(sm, CLUSTER_VERSION_NEWEST);
+    lock_sm_snapshot_begin(sm);
     for (bool done = false; !done;) {
         done = lock_sm_snapshot_step(sm, 1 << 18, &b);
         put_piece(out, SERVICE_LOCKS, &b);
@@ -74,7 +74,7 @@ static void put_dead_letters(struct buf *out)
     bounds.reached = reached;
     queue_full_init(&q, &bounds, BATCH);
     queue_full_dead(&q);
-    queue_sm_snapshot_begin(q.sm, CLUSTER_VERSION_NEWEST);
+    queue_sm_snapshot_begin(q.sm);
     for (bool done = false; !done;) {
         done = queue_sm_snapshot_step(q.sm, 1 << 18, &b);
         put_piece(out, SERVICE_QUEUE, &b);

@@ -90,7 +90,7 @@ static void many_sessions(struct buf *out)
         lock_out_clear(&results);
         lock_sm_apply(sm, i, 1, 0, buf_slice(&op), &results);
     }
-    lock_sm_snapshot_begin(sm, 1);
+    lock_sm_snapshot_begin(sm);
     while (!lock_sm_snapshot_step(sm, 1 << 20, out)) {
     }
     buf_fini(&op);

@@ -325,7 +325,7 @@ static void do_cut(struct script *s)
     s->saved_all = false;
     s->cut_hash = queue_sm_state_hash(s->q.sm);
     buf_clear(&s->saved);
-    queue_sm_snapshot_begin(s->q.sm, 2);
+    queue_sm_snapshot_begin(s->q.sm);
 }
 
 static void do_step(struct script *s, size_t bytes)

@@ -103,7 +103,7 @@ void world_apply(struct queue_world *w)
 void world_restore(struct queue_world *w, size_t piece)
 {
     struct buf b = {0};
-    queue_sm_snapshot_begin(w->sm, w->needs_new_snapshots || test_cluster_version() >= FEATURE_QUEUE_CONTROL ? CLUSTER_VERSION_NEWEST : 1 + (uint32_t)(w->index % 2));
+    queue_sm_snapshot_begin(w->sm);
     while (!queue_sm_snapshot_step(w->sm, piece, &b)) {
     }
     struct queue_sm *sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 99, .dedup_ms = 120000, .dedup_count = 1000});

@@ -11,7 +11,6 @@ struct queue_world {
     struct queue_out out;
     uint64_t index, time_ms, wall_ms, seq;
     uint64_t origin;               /* 0: nobody asks */
-    bool needs_new_snapshots;      /* The state does not fit into a snapshot of cluster version 1. */
     struct buf op;
     /* Of the last operation. */
     bool answered, again;

@@ -1,6 +1,6 @@
 /* The table of answered requests: what is remembered, for how long, and that it survives a snapshot (R15, K10, S47). */
 #include "nodes/state_machine/dedup.h"
-#include "nodes/legacy/replay/snapshots/v1.h"
+#include "nodes/state_machine/snapshot_records.h"
 #include "utils/limits.h"
 #include "utils/prng.h"
 
@@ -15,6 +15,18 @@ static int begin(void **state)
     (void)state;
     dedup_init(&d, 5, WINDOW_MS, WINDOW_COUNT);
     return 0;
+}
+
+static void save(const struct dedup *from, struct buf *out)
+{
+    const struct list *items[DEDUP_TABLES] = {&from->origins_all, &from->records_all, &from->idems_all};
+    for (unsigned i = 0; i < DEDUP_TABLES; i++) {
+        list_each (it, (struct list *)items[i]) {
+            size_t body = record_begin(out, (uint8_t)(30 + i));
+            from->tables[i].save(CONTAINER_OF(it, struct snap_item, link), out);
+            record_end(out, body);
+        }
+    }
 }
 
 static bool restore(struct dedup *to, slice_t saved, uint64_t now_ms)
@@ -37,10 +49,10 @@ static int end(void **state)
     (void)state;
     struct buf a = {0}, b = {0};
     struct dedup other;
-    dedup_save(&d, &a, 30);
+    save(&d, &a);
     assert_true(restore(&other, buf_slice(&a), UINT64_MAX));
     assert_true(dedup_hash(&other) == dedup_hash(&d) && other.n_records == d.n_records && other.n_idems == d.n_idems);
-    dedup_save(&other, &b, 30);
+    save(&other, &b);
     assert_true(slice_eq(buf_slice(&a), buf_slice(&b)));
     buf_fini(&a);
     buf_fini(&b);
@@ -228,7 +240,7 @@ static void a_restored_table_lives_on_as_the_saved_one(void **state)
         assert_true(dedup_hash(&d) == dedup_hash(&twin) && d.n_records <= WINDOW_COUNT + 1 && d.n_idems <= WINDOW_COUNT + 1);
         if (i % 50 == 0) {
             struct buf b = {0};
-            dedup_save(&twin, &b, 30);
+            save(&twin, &b);
             dedup_fini(&twin);
             assert_true(restore(&twin, buf_slice(&b), now));
             buf_fini(&b);
@@ -247,7 +259,7 @@ static void damaged_bytes_are_refused_or_restored_and_never_assert(void **state)
         answer(1 + seq % 3, seq, 0, 10);
     }
     dedup_add_idem(&d, (struct idem_key){.id = SLICE_LIT("id")}, 10, 0, SLICE_LIT("r"));
-    dedup_save(&d, &b, 30);
+    save(&d, &b);
     uint32_t refused = 0;
     for (int i = 0; i < 20000; i++) {
         struct buf bad = {0};

@@ -113,7 +113,7 @@ static void snapshot_shows_the_streams_of_its_beginning(void **state)
     append(changed, 1, UINT64_MAX);
     append(dropped, 2, UINT64_MAX);
     uint64_t hash = queue_sm_state_hash(w.sm);
-    queue_sm_snapshot_begin(w.sm, 8);
+    queue_sm_snapshot_begin(w.sm);
     append(changed, 3, 1);
     begin();
     queue_sm_drop_stream(w.sm, dropped);

@@ -314,10 +314,10 @@ static void damaged_restore(const struct buf *snapshot)
     buf_fini(&b);
 }
 
-static void all_at_once(struct queue_sm *sm, uint32_t rules, struct buf *out)
+static void all_at_once(struct queue_sm *sm, struct buf *out)
 {
     buf_clear(out);
-    queue_sm_snapshot_begin(sm, rules);
+    queue_sm_snapshot_begin(sm);
     while (!queue_sm_snapshot_step(sm, 1 << 20, out)) {
     }
 }
@@ -340,13 +340,12 @@ static void differ(const struct buf *a, const struct buf *b)
 static void one_round(struct queue_world *w)
 {
     struct buf snapshot = {0}, whole = {0}, ops = {0};
-    uint32_t rules = skips || test_cluster_version() >= FEATURE_SHARED_GROUPS ? 2 + (uint32_t)below(CLUSTER_VERSION_NEWEST - 1) : 1 + (uint32_t)below(CLUSTER_VERSION_NEWEST);
     uint64_t times[LATER], hash = queue_sm_state_hash(w->sm), index = w->index;
     size_t ends[LATER];
     bool done = false;
     int n = (int)below(LATER);
-    all_at_once(w->sm, rules, &whole);
-    queue_sm_snapshot_begin(w->sm, rules);
+    all_at_once(w->sm, &whole);
+    queue_sm_snapshot_begin(w->sm);
     for (int i = 0; i < n; i++) {
         uint64_t pass = below(4) == 0 ? below(100) : 0;
         w->time_ms += pass;
@@ -365,7 +364,7 @@ static void one_round(struct queue_world *w)
     while (!done) {
         done = queue_sm_snapshot_step(w->sm, 100, &snapshot);
     }
-    if (rules > 1 && !slice_eq(buf_slice(&whole), buf_slice(&snapshot))) { /* by rules 1 partitions come in any order */
+    if (!slice_eq(buf_slice(&whole), buf_slice(&snapshot))) {
         differ(&whole, &snapshot);
     }
     follow(w, &snapshot, hash, &ops, times, ends, index, n);

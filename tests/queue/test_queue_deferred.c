@@ -117,7 +117,6 @@ static void compare(uint64_t seed)
         *r = (struct run){.has_priorities = seed & 2};
         prng_init(&r->prng, seed);
         world_init(&r->w);
-        r->w.needs_new_snapshots = true;
         queue_sm_set_version(r->w.sm, OLD_VERSION);
         world_open(&r->w, 1, &(struct topic_config){.partitions = 1, .visibility_ms = 200, .ordered = seed & 1}, 1);
     }

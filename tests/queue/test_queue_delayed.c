@@ -21,7 +21,6 @@ static int set_up(void **state)
 {
     (void)state;
     world_init(&w);
-    w.needs_new_snapshots = true;
     return 0;
 }
 

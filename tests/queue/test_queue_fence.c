@@ -201,7 +201,6 @@ static void a_token_is_unconfirmed_until_all_groups_have_it(void **state)
     assert_int_equal(world_publish(&w, &it), PUBLISH_OK);
 
     queue_sm_set_version(w.sm, FEATURE_TOPIC_FENCES);
-    w.needs_new_snapshots = true;
     send_step(FENCE_CONFIRM, 4);
     send_step(FENCE_CONFIRM, 6);
     assert_int_equal(world_publish(&w, &it), PUBLISH_DUPLICATE | PUBLISH_UNCONFIRMED);

@@ -18,7 +18,6 @@ static int set_up(void **state)
 {
     (void)state;
     world_init(&w);
-    w.needs_new_snapshots = true;
     world_open(&w, 1, &(struct topic_config){.partitions = 1}, 1);
     for (uint32_t i = 0; i < 3; i++) {
         struct publish_item item = {.delay_ms = i == 1 ? DELAY_MS : 0, .trim_maxlen = UINT64_MAX};

@@ -17,7 +17,6 @@ static int set_up(void **state)
 {
     (void)state;
     world_init(&w);
-    w.needs_new_snapshots = true;
     world_begin(&w, QUEUE_OP_OPEN); /* This Raft group has partitions 0 and 1 of four. */
     queue_put_open(&w.op, &(struct queue_open){
                               WORLD_TOPIC, 1, SLICE_LIT("t"), {.partitions = 4}, 2, SLICE_LIT("\0\0\0\0\1\0\0\0")});

@@ -17,7 +17,6 @@ static void open_topic(uint32_t version, struct topic_config config, bool has_ti
     tiny.max[BOUND_PENDING] = PENDING;
     tiny.max[BOUND_DELAYED] = DELAYED;
     world_init(&w);
-    w.needs_new_snapshots = true;
     queue_sm_free(w.sm);
     w.sm = queue_sm_new(&(struct queue_sm_options){
         .hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000, .bounds = has_tiny_limits ? &tiny : NULL});

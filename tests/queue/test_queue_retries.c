@@ -17,7 +17,6 @@ static int set_up(void **state)
 {
     (void)state;
     world_init(&w);
-    w.needs_new_snapshots = true;
     world_open(&w, 1, &(struct topic_config){.partitions = 1}, 1);
     return 0;
 }

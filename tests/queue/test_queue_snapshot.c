@@ -29,7 +29,7 @@ static void no_step_is_long_at_the_limits(void **state)
     /* Touch the buffer first, so that page faults are not timed. */
     memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES);
     clock_t began = clock();
-    queue_sm_snapshot_begin(m.sm, 2);
+    queue_sm_snapshot_begin(m.sm);
     steps_add(&writing, began);
     steps_assert_small(&m.sm->snap_writer);
     for (bool done = false; !done;) {
@@ -64,7 +64,7 @@ static void no_step_is_long_at_the_limits(void **state)
 
 static void begin(void *m)
 {
-    queue_sm_snapshot_begin(m, 2);
+    queue_sm_snapshot_begin(m);
 }
 
 static bool step(void *m, size_t max, struct buf *out)
@@ -119,7 +119,7 @@ static void a_step_may_end_between_partitions(void **state)
     for (uint64_t id = 1; id <= 5000; id++) {
         queue_full_empty_topic(&m, id);
     }
-    queue_sm_snapshot_begin(m.sm, 2);
+    queue_sm_snapshot_begin(m.sm);
     uint32_t steps = 1;
     while (!queue_sm_snapshot_step(m.sm, SNAPSHOT_BYTES, &snapshot)) {
         steps++;
@@ -146,19 +146,17 @@ static struct partition *stream_of(struct queue_world *w, struct stream_id first
     return topic_find(w->sm, WORLD_TOPIC)->parts[0];
 }
 
-/* Asserts whether the state machine's snapshot is accepted, in both formats. */
+/* Asserts whether the state machine's snapshot is accepted. */
 static void assert_accepted(struct queue_sm *sm, bool expected)
 {
-    for (uint32_t version = 1; version <= 2; version++) {
-        struct buf snapshot = {0};
-        struct queue_sm *copy = queue_full_machine(&BOUNDS_DEFAULT);
-        queue_sm_snapshot_begin(sm, version);
-        while (!queue_sm_snapshot_step(sm, STEP_BYTES, &snapshot)) {
-        }
-        assert_int_equal(queue_sm_restore_piece(copy, buf_slice(&snapshot)) && queue_sm_restore_end(copy), expected);
-        queue_sm_free(copy);
-        buf_fini(&snapshot);
+    struct buf snapshot = {0};
+    struct queue_sm *copy = queue_full_machine(&BOUNDS_DEFAULT);
+    queue_sm_snapshot_begin(sm);
+    while (!queue_sm_snapshot_step(sm, STEP_BYTES, &snapshot)) {
     }
+    assert_int_equal(queue_sm_restore_piece(copy, buf_slice(&snapshot)) && queue_sm_restore_end(copy), expected);
+    queue_sm_free(copy);
+    buf_fini(&snapshot);
 }
 
 static void inconsistent_streams_are_refused(void **state)

@@ -153,7 +153,7 @@ static void step_during_snapshot(struct run *r)
 {
     struct buf snapshots[2] = {{0}};
     for (int k = 0; k < 2; k++) {
-        queue_sm_snapshot_begin(r->w.sm, CLUSTER_VERSION_NEWEST);
+        queue_sm_snapshot_begin(r->w.sm);
         bool is_done = false;
         for (uint64_t i = r->w.index % 20; i > 0 && !is_done; i--) {
             is_done = queue_sm_snapshot_step(r->w.sm, 100, &snapshots[k]);

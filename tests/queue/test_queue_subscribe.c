@@ -14,7 +14,6 @@ static struct queue_world w;
 static void open_at_version(uint32_t version)
 {
     world_init(&w);
-    w.needs_new_snapshots = true;
     queue_sm_free(w.sm);
     w.sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
     queue_sm_set_version(w.sm, version);

@@ -314,10 +314,10 @@ static void a_rename_changes_no_snapshot_that_has_begun(void **state)
     open_named(21, 21, "c");
     add(20);
     add(21);
-    queue_sm_snapshot_begin(q.sm, CLUSTER_VERSION_NEWEST);
+    queue_sm_snapshot_begin(q.sm);
     while (!queue_sm_snapshot_step(q.sm, 16, &before)) {
     }
-    queue_sm_snapshot_begin(q.sm, CLUSTER_VERSION_NEWEST);
+    queue_sm_snapshot_begin(q.sm);
     assert_false(queue_sm_snapshot_step(q.sm, 1, &meanwhile));
     open_named(topic_renamed(20), 25, "b");
     while (!queue_sm_snapshot_step(q.sm, 16, &meanwhile)) {

@@ -7,7 +7,6 @@
  * change and stays without; two replicas agree. Then topic_assign alone, from any assignment whatever. */
 #include "topic_world.h"
 
-#include "nodes/legacy/replay/snapshots/v1.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/prng.h"
@@ -156,15 +155,13 @@ static void remember(struct topic_world *w, const struct view *v)
     struct state *s = &states[n_states++];
     table[at] = n_states;
     *s = (struct state){.key = key, .view = *v, .index = w->index, .time_ms = w->time_ms, .seq = w->seq};
-    topics_save(w->t, &s->saved);
+    topic_world_save(w->t, &s->saved);
 }
 
 static void enter(struct topic_world *w, uint32_t s, uint64_t hash_key)
 {
     topics_free(w->t);
-    w->t = topic_world_table(hash_key);
-    bool ok = topics_restore(w->t, buf_slice(&states[s].saved));
-    syn_assert(ok);
+    w->t = topic_world_load(buf_slice(&states[s].saved), hash_key);
     w->index = states[s].index;
     w->time_ms = states[s].time_ms;
     w->seq = states[s].seq;

@@ -4,7 +4,6 @@
  *
  * test_topic_chaos [SEED [STEPS]] */
 #include "test_cluster_version.h"
-#include "nodes/legacy/replay/snapshots/v1.h"
 #include "nodes/legacy/replay/topics_keys.h"
 #include "topic_world.h"
 
@@ -178,22 +177,10 @@ static void step(void)
     n_answered += out_one.n_results;
 }
 
-/* By rules 1, or as records. */
-static void save(struct topics *t, bool old, struct buf *out)
+static bool restore(struct topics *t, slice_t bytes)
 {
-    if (old) {
-        topics_save(t, out);
-        return;
-    }
-    topics_snapshot_begin(t);
-    while (!topics_snapshot_step(t, PIECE_MAX, out)) {
-    }
-}
-
-static bool restore(struct topics *t, bool old, slice_t bytes)
-{
-    bool ok = !old || topics_restore(t, bytes);
-    for (size_t n; !old && ok && bytes.len > 0; bytes = slice_of(bytes.ptr + n, bytes.len - n)) {
+    bool ok = true;
+    for (size_t n; ok && bytes.len > 0; bytes = slice_of(bytes.ptr + n, bytes.len - n)) {
         n = 1 + below(PIECE_MAX);
         n = n < bytes.len ? n : bytes.len;
         ok = topics_restore_piece(t, slice_of(bytes.ptr, n));
@@ -207,7 +194,7 @@ static void snapshot_goes_on(void)
     if (!cutting) {
         buf_clear(&whole);
         buf_clear(&in_steps);
-        save(one, false, &whole);
+        topic_world_save(one, &whole);
         topics_snapshot_begin(one);
         cutting = true;
     } else if (topics_snapshot_step(one, below(PIECE_MAX), &in_steps)) {
@@ -220,14 +207,13 @@ static void snapshot_goes_on(void)
 static void restore_two(void)
 {
     struct buf b = {0}, again = {0};
-    bool old = cutting || below(4) == 0;
-    save(one, old, &b);
+    topic_world_save(cutting ? two : one, &b); /* Only one snapshot of a directory can be in progress. */
     topics_free(two);
     two = topic_world_table(below(1000));
-    bool ok = restore(two, old, buf_slice(&b));
+    bool ok = restore(two, buf_slice(&b));
     syn_assert(ok);
     topics_check(two);
-    save(two, old, &again);
+    topic_world_save(two, &again);
     syn_assert(slice_eq(buf_slice(&b), buf_slice(&again)));
     buf_fini(&b);
     buf_fini(&again);
@@ -238,10 +224,9 @@ static void restore_damaged(void)
 {
     struct buf b = {0}, tick = {0};
     struct topics *t = topic_world_table(1);
-    bool old = below(2) == 0;
-    save(two, old, &b);
+    topic_world_save(two, &b);
     damage(&b, HEAD_BYTES);
-    if (restore(t, old, buf_slice(&b))) {
+    if (restore(t, buf_slice(&b))) {
         n_damaged_ok++;
         topics_check(t);
         for (uint64_t i = 1; i <= 4; i++) {

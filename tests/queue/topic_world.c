@@ -1,7 +1,6 @@
 /* See topic_world.h. Asserts itself that replies are well formed and that invariants hold; what they should say is the tests' business. */
 #include "topic_world.h"
 
-#include "nodes/legacy/replay/snapshots/v1.h"
 #include "test_cluster_version.h"
 #include "utils/assert.h"
 
@@ -110,16 +109,29 @@ void topic_world_apply(struct topic_world *w)
     }
 }
 
+void topic_world_save(struct topics *t, struct buf *out)
+{
+    topics_snapshot_begin(t);
+    while (!topics_snapshot_step(t, 1 << 20, out)) {
+    }
+}
+
+struct topics *topic_world_load(slice_t snapshot, uint64_t hash_key)
+{
+    struct topics *t = topic_world_table(hash_key);
+    bool ok = topics_restore_piece(t, snapshot) && topics_restore_end(t);
+    syn_assert(ok);
+    return t;
+}
+
 void topic_world_restore(struct topic_world *w)
 {
     struct buf b = {0}, again = {0};
-    struct topics *t = topic_world_table(99);
-    topics_save(w->t, &b);
-    bool ok = topics_restore(t, buf_slice(&b));
-    syn_assert(ok);
+    topic_world_save(w->t, &b);
+    struct topics *t = topic_world_load(buf_slice(&b), 99);
     topics_check(t);
     syn_assert(topics_state_hash(t) == topics_state_hash(w->t) && topics_digest(t) == topics_digest(w->t));
-    topics_save(t, &again);
+    topic_world_save(t, &again);
     syn_assert(slice_eq(buf_slice(&b), buf_slice(&again)));
     topics_free(w->t);
     w->t = t;

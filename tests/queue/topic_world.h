@@ -39,6 +39,8 @@ void topic_world_fini(struct topic_world *w);
 void topic_world_begin(struct topic_world *w, enum topic_op_kind kind); /* op: the head; the test appends the rest */
 void topic_world_apply(struct topic_world *w);                          /* applies op and takes its reply apart */
 /* A new table from what this one saves replaces it: the same hash and digest. */
+void topic_world_save(struct topics *t, struct buf *out); /* appends a whole snapshot */
+struct topics *topic_world_load(slice_t snapshot, uint64_t hash_key); /* asserts that it is accepted */
 void topic_world_restore(struct topic_world *w);
 
 struct topic_config topic_world_config(uint32_t partitions);

@@ -127,7 +127,7 @@ static void run_once(uint64_t seed)
         buf_clear(&want);
         buf_clear(&got);
         put_all(lists, &want);
-        snap_begin(&c, 0);
+        snap_begin(&c);
         unsigned table = 0;
         for (bool done = false; !done;) {
             size_t before = got.len, max = prng_below(&g, 60);
@@ -143,7 +143,7 @@ static void run_once(uint64_t seed)
         }
         assert_true(slice_eq(buf_slice(&want), buf_slice(&got)));
     }
-    snap_begin(&c, 0);
+    snap_begin(&c);
     change(&g, &c, lists, &items[0], &in_second[0]);
     snap_abort(&c);
     buf_fini(&want);
@@ -178,7 +178,7 @@ static void the_writer_buffers_only_one_step(void **state)
     for (int i = 0; i < 1000; i++) {
         snap_add(&c, &list, &items[i]);
     }
-    snap_begin(&c, 0);
+    snap_begin(&c);
     for (bool done = false; !done;) {
         if (c.active && snap_write(&c, &large, &list, 1500)) {
             snap_end(&c);

@@ -20,9 +20,9 @@ static uint64_t mark(const void *toy)
 {
     return ((const struct toy *)toy)->mark;
 }
-static void toy_snapshot_begin(void *toy, uint32_t version, struct buf *head, struct buf *files)
+static void toy_snapshot_begin(void *toy, struct buf *head, struct buf *files)
 {
-    (void)version, (void)head, (void)files;
+    (void)head, (void)files;
     ((struct toy *)toy)->at_snapshot = mark(toy);
 }
 static bool toy_snapshot_step(void *toy, size_t bytes, struct buf *out, uint8_t *id)

@@ -47,9 +47,9 @@ static uint64_t snapshot_bytes(const void *m)
     return ((const struct access_machine *)m)->table.bytes;
 }
 
-static void begin_snapshot(void *m, uint32_t cluster_version, struct buf *head, struct buf *files)
+static void begin_snapshot(void *m, struct buf *head, struct buf *files)
 {
-    (void)cluster_version, (void)head, (void)files;
+    (void)head, (void)files;
     access_machine_snapshot_begin(m);
 }
 

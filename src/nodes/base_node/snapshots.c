@@ -79,7 +79,7 @@ void snapshot_request(struct node *n, struct node_group *g)
     space_snapshot_started(n, g);
     head_encode(n, g, &g->snap.head); /* Entries that are applied before the first step may change the configuration. */
     services_each(s) {
-        (*s)->machine->snapshot_begin(g->machine[(*s)->id], g->cluster_version, &g->snap.head, &g->snap.files);
+        (*s)->machine->snapshot_begin(g->machine[(*s)->id], &g->snap.head, &g->snap.files);
     }
 }
 

@@ -109,10 +109,10 @@ static uint64_t snapshot_bytes(const void *sm)
     return s.bytes + s.fill_bytes;
 }
 
-static void begin_snapshot(void *sm, uint32_t cluster_version, struct buf *head, struct buf *files)
+static void begin_snapshot(void *sm, struct buf *head, struct buf *files)
 {
     (void)head, (void)files;
-    cache_sm_snapshot_begin(sm, cluster_version);
+    cache_sm_snapshot_begin(sm);
 }
 
 static bool step_snapshot(void *sm, size_t bytes, struct buf *out, uint8_t *id)

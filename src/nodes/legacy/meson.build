@@ -37,13 +37,9 @@ legacy_replay_files = {
     'replay/lock_due_v1.c',
     'replay/snapshots/locks_v1.c',
   ),
-  'dedup' : files(
-    'replay/snapshots/dedup_v1.c',
-  ),
   'queue' : files(
     'replay/queue_keys.c',
     'replay/snapshots/queue_v1.c',
-    'replay/snapshots/queue_v1_write.c',
     'replay/snapshots/topics_v1.c',
     'replay/topics_keys.c',
   ),

@@ -165,18 +165,15 @@ static uint64_t snapshot_bytes(const void *machine)
     return s.memory;
 }
 
-static void begin_snapshot(void *machine, uint32_t cluster_version, struct buf *head, struct buf *files)
+static void begin_snapshot(void *machine, struct buf *head, struct buf *files)
 {
     struct queue_machine *m = machine;
     struct buf part = {0};
-    m->snap_topics = m->topics != NULL && cluster_version > CLUSTER_VERSION_FIRST;
+    m->snap_topics = m->topics != NULL;
     if (m->snap_topics) {
         topics_snapshot_begin(m->topics);
-    } else if (m->topics != NULL) {
-        topics_save(m->topics, &part);
     }
-    buf_put_bytes(head, buf_slice(&part));
-    buf_clear(&part);
+    buf_put_bytes(head, SLICE_NONE); /* Cluster version 1 had the topic directory here. */
     if (files != NULL && consensus_is_bft(m->n->opt.protocol)) {
         buf_clear(&m->table);
         buf_clear(&m->locations);
@@ -187,7 +184,7 @@ static void begin_snapshot(void *machine, uint32_t cluster_version, struct buf *
         buf_put_bytes(head, buf_slice(&part));
     }
     buf_fini(&part);
-    queue_sm_snapshot_begin(m->sm, cluster_version);
+    queue_sm_snapshot_begin(m->sm);
 }
 
 static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t *id)

@@ -28,12 +28,11 @@ bool snap_position_before(const struct snap_position *a, const struct snap_posit
     return a->at[2] < b->at[2];
 }
 
-void snap_begin(struct snap_writer *writer, uint64_t skipped_tables)
+void snap_begin(struct snap_writer *writer)
 {
     syn_assert(!writer->active && writer->n_copies == 0 && writer->out.len == 0);
     writer->active = true;
     writer->generation++;
-    writer->skipped_tables = skipped_tables;
     writer->next = NULL;
 }
 
@@ -110,7 +109,7 @@ void snap_copy_at(struct snap_writer *writer, const struct snap_table *t, struct
                   struct snap_position position)
 {
     x->generation = MUTANT("SNAPSHOT_COPY") ? x->generation : writer->generation;
-    if ((writer->skipped_tables >> t->rank & 1) == 0 && !MUTANT("SNAPSHOT_COPY")) {
+    if (!MUTANT("SNAPSHOT_COPY")) {
         save(t, x, snap_scratch(writer));
         snap_defer_scratch(writer, position);
     }
@@ -141,9 +140,6 @@ bool snap_write_at(struct snap_writer *writer, const struct snap_table *t, struc
 bool snap_write(struct snap_writer *writer, const struct snap_table *t, const struct list *table, size_t max)
 {
     syn_assert(writer->active);
-    if (writer->skipped_tables >> t->rank & 1) {
-        return true;
-    }
     writer->next = writer->next != NULL ? writer->next : table->next;
     for (int i = 0; writer->next != table; i++) {
         struct snap_item *x = CONTAINER_OF(writer->next, struct snap_item, link);

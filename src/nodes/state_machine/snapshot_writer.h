@@ -50,7 +50,6 @@ struct snap_copy;
 struct snap_writer {
     bool active;
     uint32_t generation;     /* the number of the newest snapshot */
-    uint64_t skipped_tables; /* one bit per rank: tables that this snapshot stores in another form */
     uint64_t last_order;     /* the last snap_item.order that was assigned */
     const struct list *next; /* the next item to write; NULL between tables */
     /* Copies of the records that changed before the snapshot had written them. The writer owns them, and keeps them in
@@ -63,9 +62,8 @@ struct snap_writer {
     struct buf scratch;
 };
 
-/* Starts a snapshot. No other snapshot may be active. Tables whose rank has its bit set in `skipped_tables` are neither
- * copied nor written. */
-void snap_begin(struct snap_writer *writer, uint64_t skipped_tables);
+/* Starts a snapshot. No other snapshot may be active. */
+void snap_begin(struct snap_writer *writer);
 /* Abandons the active snapshot, if there is one, and frees all of the writer's memory. */
 void snap_abort(struct snap_writer *writer);
 

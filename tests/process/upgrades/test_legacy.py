@@ -1,6 +1,6 @@
-"""The boundary of src/nodes/legacy/: new clusters execute none of it, and the program works without its handlers.
+"""The boundary of src/nodes/legacy/: new clusters execute none of it.
 
-tests/legacy/ builds the two variants of the server that these tests run.
+tests/legacy/ builds the variant of the server that these tests run.
 """
 import array
 import contextlib
@@ -8,13 +8,13 @@ import pathlib
 import shutil
 import subprocess
 
-from harness import BINARY, CALM, ROOT, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import BINARY, CALM, ROOT, Cluster, needs_one_program, wait_for, wait_raised
 from openapi import load
-from resp import RespError, as_map, encode
+from resp import RespError, encode
 from support.api_stories import operations, tell_keys, tell_locks, tell_queues
 from support.backups import back_up
 from support.command_table import all_calls
-from support.compat_data import agree, data_sets, open_stored, restart, services_of, speaker, upgraded
+from support.compat_data import open_stored, restart, services_of, speaker
 from support.compat_engine import CACHE, LAYOUTS, LOCKS, QUEUE
 from traits import traits
 
@@ -22,24 +22,21 @@ TRAITS = traits(tier='extended', long_timeout=True)
 
 BUILD = pathlib.Path(BINARY).parent
 TRACED = BUILD / 'tests/legacy/synaxis-legacy-traced'
-NO_HANDLERS = BUILD / 'tests/legacy/synaxis-no-handlers'
 ALL = [LOCKS, QUEUE, CACHE]
 SEPARATE = [[LOCKS], [QUEUE], [CACHE]]
-# A program without the old handlers need not refuse the commands of these groups.
-ADMINISTRATION = {'cluster', 'connection', 'sentinel', 'server', 'transactions', 'pubsub'}
 NOT_SENT = {'shutdown'}  # The tests stop their nodes by a signal.
 
 
-def symbols(path, *options):
-    """Returns (address, name) for each symbol that a program or library defines."""
-    lines = subprocess.check_output(['nm', '--defined-only', *options, path], text=True).splitlines()
+def symbols(path):
+    """Returns (address, name) for each symbol that a program defines."""
+    lines = subprocess.check_output(['nm', '--defined-only', path], text=True).splitlines()
     return [(int(fields[0], 16), fields[2]) for fields in map(str.split, lines) if len(fields) == 3]
 
 
-def start(cluster, program):
+def start(cluster):
     needs_one_program('the test needs a special build')
     for node in cluster.all:
-        node.program = str(program)
+        node.program = str(TRACED)
         node.env['LEGACY_TRACE'] = f'{cluster.base}/trace'
     cluster.start()
 
@@ -134,7 +131,7 @@ def check_new_cluster(layout, env=None, **options):
         def check(when):
             calls = take_calls(cluster)
             assert not calls, f'{layout}, {when}: {sorted(calls)}'
-        start(cluster, TRACED)
+        start(cluster)
         wait_raised(cluster)
         check('bootstrap')
         back_up(cluster, f'{cluster.base}/backup')
@@ -215,26 +212,18 @@ def test_nor_with_streams_on_the_cache_nodes():
     check_new_cluster(SEPARATE, {'STREAMS_WITH': 'cache'})
 
 
-def upgrade(cluster):
-    say = speaker(cluster.all[0])
-    wait_for('the upgrade', lambda: say('CLUSTER.UPGRADE') == 'OK', 30)
-    wait_raised(cluster)
-
-
 @traits(tier='default')
-def test_an_old_cluster_executes_legacy_code_until_it_is_upgraded():
-    """This is the control: the trace does show calls, in both parts of the folder."""
+def test_old_data_needs_legacy_code_only_until_it_is_open():
+    """This is the control: the trace does show calls."""
     cluster, _ = open_stored(f'{ROOT}/tests/compat/a027c02/one')
     with cluster:
-        start(cluster, TRACED)
+        start(cluster)
         say = speaker(cluster.all[0])
+        say('SET', 'key', 'value')
+        assert 'sm_batch_run' in take_calls(cluster)
 
         def calls_of_a_write():
             take_calls(cluster)
             say('SET', 'key', 'value')
             return take_calls(cluster)
-        assert {'legacy_submit', 'sm_batch_run'} <= calls_of_a_write()
-        upgrade(cluster)
-        wait_for('the old handlers to retire', lambda: not calls_of_a_write())
-
-
+        wait_for('the adoption of old streams to end', lambda: not calls_of_a_write())

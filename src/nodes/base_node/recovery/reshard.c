@@ -120,7 +120,7 @@ bool split_copy_machine(struct group_split *s, struct node_group *child, uint8_t
     const struct machine_ops *ops = service_by_id(service)->machine;
     void *from = s->parent->machine[service], *to = child->machine[service];
     struct buf bytes = {0}, files = {0};
-    ops->snapshot_begin(from, s->parent->cluster_version, &bytes, &files);
+    ops->snapshot_begin(from, &bytes, &files);
     split_write_messages(s);
     struct reader head = reader_of(buf_slice(&bytes));
     bool ok = true;

@@ -151,9 +151,9 @@ static uint64_t snapshot_bytes(const void *machine)
     return stored_votes(machine).len;
 }
 
-static void begin_snapshot(void *machine, uint32_t cluster_version, struct buf *head, struct buf *files)
+static void begin_snapshot(void *machine, struct buf *head, struct buf *files)
 {
-    (void)cluster_version, (void)head, (void)files;
+    (void)head, (void)files;
     struct level_machine *m = machine;
     if (limits_digest(m) == 0) {
         buf_append_slice(&m->snapshot, stored_votes(m));

@@ -33,7 +33,7 @@ bool node_snapshot_digest(struct node *n, uint32_t group, uint8_t out[NODE_DIGES
         buf_put_u64(&head, g->checkpoints->history.logged_bytes);
     }
     services_each (s) {
-        (*s)->machine->snapshot_begin(g->machine[(*s)->id], g->cluster_version, &head, NULL);
+        (*s)->machine->snapshot_begin(g->machine[(*s)->id], &head, NULL);
     }
     crypto_generichash_state state;
     crypto_generichash_init(&state, NULL, 0, NODE_DIGEST_BYTES);

@@ -62,7 +62,7 @@ static void start_snapshot(struct node *n, struct node_group *g)
     space_snapshot_started(n, g);
     put_head(g, &p->stream.out);
     services_each (s) {
-        (*s)->machine->snapshot_begin(g->machine[(*s)->id], g->cluster_version, &p->stream.out, &g->snap.files);
+        (*s)->machine->snapshot_begin(g->machine[(*s)->id], &p->stream.out, &g->snap.files);
     }
     collect_chunks(g, checkpoint_new_snapshot(p, g->applied, g->applied_term));
     snapshot_put_files(n, g);

@@ -123,7 +123,7 @@ bool cache_sm_scripts_must_wait(const struct cache_sm *m);
 void cache_put_lease(struct buf *out, slice_t key, uint64_t fill_ms, uint64_t stale_ms); /* what follows the head */
 
 /* Snapshots in slices while applying goes on, exactly as lock_sm_snapshot_* and lock_sm_restore_* do it (what is seen is the state at _begin). */
-void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t cluster_version);
+void cache_sm_snapshot_begin(struct cache_sm *m);
 bool cache_sm_snapshot_step(struct cache_sm *m, size_t bytes, struct buf *out); /* true: that was all */
 void cache_sm_snapshot_abort(struct cache_sm *m);
 bool cache_sm_restore_piece(struct cache_sm *m, slice_t piece);

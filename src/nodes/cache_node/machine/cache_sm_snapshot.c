@@ -48,7 +48,7 @@
 
 #include <stdlib.h>
 
-enum { WALKS_PER_STEP = 1024, COPIES_BYTES = 64 * 1024 * 1024, LAST_VERSION_WHOLE = 1 /* the last that has GRAVES and FILLS whole */ };
+enum { WALKS_PER_STEP = 1024, COPIES_BYTES = 64 * 1024 * 1024 };
 enum { CELL_VALUE_BYTES_MAX = (1 << 28) - 1 /* the most that cell.value_len can hold */ };
 
 static void forget_mark(void *arg, struct cell *c)
@@ -56,7 +56,7 @@ static void forget_mark(void *arg, struct cell *c)
     c->saved = *(const uint16_t *)arg & (uint32_t)CELL_SAVED;
 }
 
-static void write_head(struct cache_sm *m, bool whole)
+static void write_head(struct cache_sm *m)
 {
     struct buf *out = &m->snap_writer.out;
     size_t at = record_begin(out, REC_HEAD);
@@ -91,10 +91,6 @@ static void write_head(struct cache_sm *m, bool whole)
     sm_floors_save(m);
     sm_flushes_save(m);
     sm_overdrafts_save(m);
-    if (whole) {
-        legacy_write_whole_tables(m);
-        return;
-    }
     at = record_begin(out, REC_GRAVES);
     buf_put_u64(out, m->graves.forgotten);
     buf_put_u32(out, 0); /* The graves follow as records of their own. */
@@ -195,10 +191,10 @@ static bool write_table(struct cache_sm *m, size_t max)
     }
 }
 
-void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t cluster_version)
+void cache_sm_snapshot_begin(struct cache_sm *m)
 {
     struct cache_snap *s = &m->snap;
-    snap_begin(&m->snap_writer, cluster_version <= LAST_VERSION_WHOLE ? 1u << AT_GRAVES | 1u << AT_FILLS | 1u << AT_STALES : 0);
+    snap_begin(&m->snap_writer);
     uint16_t before = s->number;
     s->number = (before + 1) & CELL_SAVED;
     if (s->number == s->complete) { /* after 4095 in a row that were given up: marks of the last time round would look like this one's */
@@ -213,7 +209,7 @@ void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t cluster_version)
     s->walked = false;
     s->cursor = 0;
     s->count = tables_count(&m->tables);
-    write_head(m, cluster_version <= LAST_VERSION_WHOLE);
+    write_head(m);
     sm_collections_snapshot_begin(m);
 }
 

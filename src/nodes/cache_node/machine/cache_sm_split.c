@@ -24,7 +24,7 @@ bool cache_sm_inherit(struct cache_sm *to, struct cache_sm *from)
     if (from->order != from->opt.hash_key) {
         sm_set_order(to, from->order);
     }
-    snap_begin(&from->snap_writer, 0);
+    snap_begin(&from->snap_writer);
     sm_floors_save(from);
     for (unsigned table = 0; table < DEDUP_TABLES;) {
         table += dedup_write(&from->dedup, table, SIZE_MAX);

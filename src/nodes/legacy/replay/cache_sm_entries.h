@@ -48,7 +48,6 @@ bool scripts_op_valid(const struct cache_sm *m, slice_t op);
 bool scripts_run_batch(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 
 /* replay/snapshots/cache_v1.c */
-void legacy_write_whole_tables(struct cache_sm *m);
 bool sm_fills_restore(struct cache_sm *m, struct reader *r);
 
 #endif

@@ -174,7 +174,6 @@ struct session {
 };
 
 struct lock_snap {
-    bool whole;              /* by rules 1: a resource is one record */
     uint8_t table;           /* the one that is being written */
     struct resource *resource; /* whose holders are being written, from `holder` on; NULL: none */
     const struct list *holder;

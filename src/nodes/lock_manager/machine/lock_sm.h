@@ -241,8 +241,8 @@ struct lock_sm_stats {
 void lock_sm_stats(const struct lock_sm *sm, struct lock_sm_stats *out);
 
 /* Snapshots that never stop the loop: begin marks a consistent cut, step appends at most max bytes of it, true when it is complete. Applies
- * may come between steps: what they change is written as it was. `rules` are the group's (docs/internals/snapshots.md). abort forgets. */
-void lock_sm_snapshot_begin(struct lock_sm *sm, uint32_t cluster_version);
+ * may come between steps: what they change is written as it was. abort forgets. */
+void lock_sm_snapshot_begin(struct lock_sm *sm);
 bool lock_sm_snapshot_step(struct lock_sm *sm, size_t max_bytes, struct buf *out);
 void lock_sm_snapshot_abort(struct lock_sm *sm);
 /* Restores from pieces (cut anywhere) into a new, empty state machine. False: malformed. end checks completeness. */

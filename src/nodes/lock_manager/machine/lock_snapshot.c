@@ -4,10 +4,9 @@
  * An object's own record is complete once it was written or copied; the holders of a resource are objects of their own, so that one that thousands
  * share is written in steps, too. By rules 1 they are part of the resource's record, and so is its queue. */
 #include "nodes/lock_manager/machine/lock_snapshot_records.h"
-#include "nodes/legacy/replay/snapshots/v1.h"
 #include "nodes/state_machine/snapshot_records.h"
 
-enum { LOOKS_PER_STEP = 4096, LAST_VERSION_NESTED = 1 /* the last that has holders within their resource's record */ };
+enum { LOOKS_PER_STEP = 4096 };
 enum { OF_RESOURCE, OF_HOLDER, OF_QUEUE }; /* records of one resource, in this order */
 
 static void save_session(const struct snap_item *x, struct buf *out)
@@ -58,7 +57,7 @@ static void save_waiter(const struct snap_item *x, struct buf *out)
     buf_append_slice(out, owner_key(w->owner));
 }
 
-void lock_save_holder(const struct holder *h, struct buf *out)
+static void lock_save_holder(const struct holder *h, struct buf *out)
 {
     buf_put_bytes(out, owner_name(h->owner));
     buf_put_u64(out, h->session ? h->session->id : 0);
@@ -75,7 +74,7 @@ void lock_save_holder(const struct holder *h, struct buf *out)
     buf_append_slice(out, owner_key(h->owner)); /* older rules, whose records go on here, have none */
 }
 
-void lock_save_queue(const struct resource *r, struct buf *out)
+static void lock_save_queue(const struct resource *r, struct buf *out)
 {
     buf_put_u32(out, r->n_places);
     list_each(it, &r->places) {
@@ -130,18 +129,14 @@ static void copy_queue(struct lock_sm *sm, const struct resource *r)
 void snap_resource(struct lock_sm *sm, struct resource *r)
 {
     if (snap_needs_copy(&sm->snap_writer, r->all.generation)) {
-        snap_touch(&sm->snap_writer, sm->snap.whole ? &lock_v1_resources : &resources, &r->all);
-        if (!sm->snap.whole) {
-            copy_queue(sm, r);
-        }
+        snap_touch(&sm->snap_writer, &resources, &r->all);
+        copy_queue(sm, r);
     }
 }
 
 void snap_holder(struct lock_sm *sm, struct holder *h)
 {
-    if (sm->snap.whole) {
-        snap_resource(sm, h->resource);
-    } else if (snap_needs_copy(&sm->snap_writer, h->saved)) {
+    if (snap_needs_copy(&sm->snap_writer, h->saved)) {
         h->saved = sm->snap_writer.generation;
         struct buf *out = snap_scratch(&sm->snap_writer);
         size_t body = record_begin(out, REC_HOLDER);
@@ -177,7 +172,7 @@ void snap_leave_waiter(struct lock_sm *sm, struct waiter *w)
 
 void snap_leave_free(struct lock_sm *sm, struct resource *r)
 {
-    snap_remove(&sm->snap_writer, sm->snap.whole ? &lock_v1_free : &free_ones, &r->all);
+    snap_remove(&sm->snap_writer, &free_ones, &r->all);
 }
 
 void snap_leave_resource(struct lock_sm *sm, struct resource *r)
@@ -210,9 +205,7 @@ static void write_head(struct lock_sm *sm)
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
         buf_put_u64(out, counts[i]);
     }
-    if (!sm->snap.whole) {
-        buf_put_u64(out, sm->lead_ms);
-    }
+    buf_put_u64(out, sm->lead_ms);
     if (sm->paused_until_ms != 0) {
         buf_put_u64(out, sm->paused_until_ms);
     }
@@ -312,8 +305,8 @@ static bool write_table(struct lock_sm *sm, size_t max)
     case AT_SESSIONS: return snap_write(c, &sessions, &sm->sessions_all, max);
     case AT_ENDED: return snap_write(c, &ended, &sm->sessions_ended, max);
     case AT_WAITERS: return snap_write(c, &waiters, &sm->waiters_all, max);
-    case AT_FREE: return snap_write(c, sm->snap.whole ? &lock_v1_free : &free_ones, &sm->retained, max);
-    case AT_RESOURCES: return sm->snap.whole ? snap_write(c, &lock_v1_resources, &sm->resources_all, max) : write_resources(sm, max);
+    case AT_FREE: return snap_write(c, &free_ones, &sm->retained, max);
+    case AT_RESOURCES: return write_resources(sm, max);
     default: return dedup_write(&sm->dedup, sm->snap.table - AT_ORIGINS, max);
     }
 }
@@ -323,10 +316,10 @@ void lock_snapshot_init(struct lock_sm *sm)
     dedup_join(&sm->dedup, &sm->snap_writer, AT_ORIGINS, REC_ORIGIN);
 }
 
-void lock_sm_snapshot_begin(struct lock_sm *sm, uint32_t cluster_version)
+void lock_sm_snapshot_begin(struct lock_sm *sm)
 {
-    snap_begin(&sm->snap_writer, 0);
-    sm->snap = (struct lock_snap){.whole = cluster_version <= LAST_VERSION_NESTED, .table = AT_SESSIONS, .count = sm->resources.count};
+    snap_begin(&sm->snap_writer);
+    sm->snap = (struct lock_snap){.table = AT_SESSIONS, .count = sm->resources.count};
     write_head(sm);
 }
 

@@ -31,9 +31,7 @@ enum { WAITER_HAS_PERMITS = 0x80 };
 /* The tables of a snapshot, in their order. */
 enum { AT_SESSIONS = 1, AT_ENDED, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_WAITERS, AT_FREE, AT_RESOURCES, AT_END };
 
-/* These write and read the parts of a resource. Reading returns false or NULL if the record is malformed. */
-void lock_save_holder(const struct holder *h, struct buf *out);
-void lock_save_queue(const struct resource *r, struct buf *out);
+/* These read the parts of a resource, and return false or NULL if the record is malformed. */
 struct resource *lock_load_name(struct lock_sm *sm, struct reader *r);
 bool lock_load_serial(struct lock_sm *sm, struct resource *res, struct reader *r);
 bool lock_load_holder(struct lock_sm *sm, struct resource *res, struct reader *r, bool whole_record);

@@ -274,7 +274,6 @@ struct pend_slab {
 struct dropped { uint64_t topic, time_ms; };
 
 struct queue_snap {
-    bool whole;                /* by rules 1: all of a partition at once (queue_snapshot.c) */
     uint8_t table;             /* the one that is being written */
     struct partition *part;    /* the one that is being written; NULL: none */
     const struct list *next;   /* of sm.partitions, behind that; NULL: the first */

@@ -453,7 +453,7 @@ void queue_sm_lags(const struct queue_sm *sm, uint64_t topic, void (*fn)(void *a
 uint32_t queue_sm_positions(const struct queue_sm *sm, uint64_t topic); /* how often it would call fn */
 
 /* Snapshots: as in lock_sm.h. A consistent cut at begin; partitions changed meanwhile are saved first, as they were. */
-void queue_sm_snapshot_begin(struct queue_sm *sm, uint32_t cluster_version);
+void queue_sm_snapshot_begin(struct queue_sm *sm);
 bool queue_sm_snapshot_step(struct queue_sm *sm, size_t max_bytes, struct buf *out);
 void queue_sm_snapshot_abort(struct queue_sm *sm);
 bool queue_sm_restore_piece(struct queue_sm *sm, slice_t piece);

@@ -4,11 +4,8 @@
  * The state hash is that of these records: what is written is all there is. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
-#include "nodes/legacy/replay/snapshots/v1.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "utils/hash.h"
-
-enum { LAST_VERSION_WHOLE = 1 /* the last that writes partitions whole */ };
 
 static void save_head(const struct queue_sm *sm, struct buf *out)
 {
@@ -54,11 +51,7 @@ const struct snap_table queue_table_topics = {QAT_TOPICS, QREC_TOPIC, put_topic}
 void queue_snap_touch(struct queue_sm *sm, struct partition *p)
 {
     queue_sizes_touch(sm, p);
-    bool needs_copy = snap_needs_copy(&sm->snap_writer, p->saved);
-    if (needs_copy && sm->snap.whole) {
-        p->saved = sm->snap_writer.generation;
-        queue_v1_write_partition(p, &sm->snap_writer.out);
-    } else if (needs_copy) {
+    if (snap_needs_copy(&sm->snap_writer, p->saved)) {
         queue_view_open(sm, p);
     }
     /* Every entry that changes a partition passes here first, so all replicas upgrade it at the same entry. */
@@ -81,15 +74,11 @@ void queue_snapshot_init(struct queue_sm *sm)
     dedup_join(&sm->dedup, &sm->snap_writer, QAT_ORIGINS, QREC_ORIGIN);
 }
 
-void queue_sm_snapshot_begin(struct queue_sm *sm, uint32_t cluster_version)
+void queue_sm_snapshot_begin(struct queue_sm *sm)
 {
-    bool whole = cluster_version <= LAST_VERSION_WHOLE;
-    snap_begin(&sm->snap_writer, whole ? UINT64_MAX : 0);
-    sm->snap = (struct queue_snap){.whole = whole, .table = whole ? QAT_PARTS : QAT_TOPICS, .count = sm->n_partitions};
+    snap_begin(&sm->snap_writer);
+    sm->snap = (struct queue_snap){.table = QAT_TOPICS, .count = sm->n_partitions};
     save_head(sm, &sm->snap_writer.out);
-    if (whole) {
-        queue_v1_write_tables(sm);
-    }
 }
 
 /* True: the table is complete. */
@@ -98,7 +87,7 @@ static bool write_table(struct queue_sm *sm, size_t max)
     switch (sm->snap.table) {
     case QAT_TOPICS: return snap_write(&sm->snap_writer, &queue_table_topics, &sm->topics_all, max);
     case QAT_FENCES: return snap_write(&sm->snap_writer, &queue_table_fences, &sm->fences.in_use, max);
-    case QAT_PARTS: return sm->snap.whole ? queue_v1_write_partitions(sm, max) : queue_write_parts(sm, max);
+    case QAT_PARTS: return queue_write_parts(sm, max);
     default: return dedup_write(&sm->dedup, sm->snap.table - QAT_ORIGINS, max);
     }
 }

@@ -112,7 +112,7 @@ void member_row_leaves(struct topics *t, struct member_row *m)
 
 void topics_snapshot_begin(struct topics *t)
 {
-    snap_begin(&t->snap_writer, 0);
+    snap_begin(&t->snap_writer);
     t->snap = (struct topics_snap){.table = TAT_TOPICS, .count = t->n_topics + t->stats.groups + t->stats.members};
     size_t at = record_begin(&t->snap_writer.out, TREC_HEAD);
     const uint64_t head[] = {

@@ -89,11 +89,11 @@ uint64_t engine_machine_snapshot_bytes(const void *machine)
            m->uploads.bytes + m->subscribers.by_id.count * sizeof(struct subscriber_count);
 }
 
-void engine_machine_snapshot_begin(void *machine, uint32_t version, struct buf *head, struct buf *files)
+void engine_machine_snapshot_begin(void *machine, struct buf *head, struct buf *files)
 {
     struct engine_machine *m = machine;
-    (void)version, (void)head, (void)files;
-    snap_begin(&m->snap_writer, 0);
+    (void)head, (void)files;
+    snap_begin(&m->snap_writer);
     m->table = 0;
     m->empty = m->digest == 0;
     if (m->empty) {

@@ -48,7 +48,7 @@ uint64_t engine_machine_digest(const void *machine);
 uint64_t engine_machine_state_hash(const void *machine);
 uint64_t engine_machine_snapshot_bytes(const void *machine);
 void engine_machine_reset_digest(void *machine);
-void engine_machine_snapshot_begin(void *machine, uint32_t version, struct buf *head, struct buf *files);
+void engine_machine_snapshot_begin(void *machine, struct buf *head, struct buf *files);
 bool engine_machine_snapshot_step(void *machine, size_t bytes, struct buf *out, uint8_t *id);
 void engine_machine_snapshot_abort(void *m);
 bool engine_machine_restore_piece(void *m, uint8_t id, slice_t bytes);

@@ -1,25 +1,8 @@
-/* Writes and reads a lock resource as cluster version 1 stores it: in one record with its holders and its wait queue.
+/* Reads a lock resource as cluster version 1 stored it: in one record with its holders and its wait queue.
  */
 #include "nodes/legacy/replay/snapshots/v1.h"
 
 #include "nodes/lock_manager/machine/lock_snapshot_records.h"
-
-static void save_whole(const struct snap_item *x, struct buf *out)
-{
-    struct lock_view v;
-    const struct resource *r = resource_peek(x, &v);
-    buf_put_bytes(out, resource_name(r));
-    buf_put_u64(out, r->token);
-    buf_put_u64(out, x->order);
-    buf_put_u32(out, r->n_holders);
-    list_each (it, &r->holders) {
-        lock_save_holder(CONTAINER_OF(it, struct holder, in_resource), out);
-    }
-    lock_save_queue(r, out);
-}
-
-const struct snap_table lock_v1_resources = {AT_RESOURCES, REC_RESOURCE_WHOLE, save_whole};
-const struct snap_table lock_v1_free = {AT_FREE, REC_RESOURCE_WHOLE, save_whole};
 
 bool lock_v1_load_resource(struct lock_sm *sm, struct reader *r)
 {

@@ -1,4 +1,4 @@
-/* Writes and reads the topic directory in one piece, as the head of a snapshot holds it at cluster version 1. */
+/* Reads the topic directory in one piece, as the head of a snapshot held it at cluster version 1. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
 #include "nodes/legacy/replay/snapshots/v1.h"
@@ -8,59 +8,6 @@
 #include <stdlib.h>
 
 enum { SAVE_VERSION = 2, KIND_ORIGIN = 1, KIND_TOPIC = 4, KIND_GROUP = 5, KIND_END = 6 };
-
-static void save_topic(const struct topic *x, struct buf *out)
-{
-    size_t at = record_begin(out, KIND_TOPIC);
-    topic_put_saved(x, out);
-    record_end(out, at);
-}
-
-static void save_group(const struct consumer_group *g, struct buf *out)
-{
-    size_t at = record_begin(out, KIND_GROUP);
-    buf_put_u64(out, g->topic->id);
-    buf_put_bytes(out, consumer_group_name(g));
-    buf_put_u64(out, g->generation);
-    buf_put_u64(out, g->rebalances);
-    buf_put_u32(out, g->n_members);
-    members_number(g);
-    list_each (it, (struct list *)&g->members) {
-        const struct member_row *m = CONTAINER_OF(it, struct member_row, of_group);
-        buf_put_bytes(out, member_name(m));
-        buf_put_u64(out, m->node);
-        buf_put_u64(out, m->ttl_ms);
-        buf_put_u64(out, m->heard_ms);
-        buf_put_u64(out, m->serial);
-    }
-    for (uint32_t p = 0; p < g->topic->config.partitions; p++) {
-        buf_put_u64(out, g->since[p]);
-        buf_put_u32(out, g->owner[p] != NULL ? g->owner[p]->place : UINT32_MAX);
-    }
-    record_end(out, at);
-}
-
-void topics_save(const struct topics *t, struct buf *out)
-{
-    buf_put_u32(out, SAVE_VERSION);
-    const uint64_t head[] = {
-        t->index, t->term, t->time_ms, t->digest, t->next_serial, t->stats.rebalances, t->stats.expired_members};
-    for (size_t i = 0; i < sizeof head / sizeof head[0]; i++) {
-        buf_put_u64(out, head[i]);
-    }
-    dedup_save(&t->dedup, out, KIND_ORIGIN);
-    const struct list *lists[] = {&t->all, &t->deleted};
-    for (int i = 0; i < 2; i++) {
-        list_each (it, (struct list *)lists[i]) {
-            const struct topic *x = CONTAINER_OF(it, struct topic, all);
-            save_topic(x, out);
-            list_each (g, (struct list *)&x->consumer_groups) {
-                save_group(CONTAINER_OF(g, struct consumer_group, of_topic), out);
-            }
-        }
-    }
-    record_end(out, record_begin(out, KIND_END));
-}
 
 static bool load_members(struct topics *t, struct consumer_group *g, struct reader *r, struct member_row **members,
                          uint32_t n)
