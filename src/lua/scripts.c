@@ -464,27 +464,3 @@ struct script_outcome scripts_run(struct scripts *s, const struct script_request
     outcome.set_seed = s->set_seed;
     return outcome;
 }
-
-bool scripts_compile(struct scripts *s, slice_t text, struct buf *error)
-{
-    if (scripts_is_too_long(text, SCRIPT_TEXT_BYTES, error)) {
-        return false;
-    }
-    size_t from = error->len;
-    const struct script_request request = {.text = text};
-    if (s->memory == NULL) {
-        acquire_memory(s);
-    }
-    s->meter.has_ceiling = false;
-    run_begin(s, &request, NULL, NULL);
-    set_work_left(&s->meter, SCRIPT_WORK);
-    int why = setjmp(s->meter.abort_jump);
-    if (why == SCRIPT_NOT_ABORTED) {
-        compile(s, text, error);
-    } else {
-        put_abort_error(s, (enum script_abort_reason)why, text, error);
-    }
-    s->work_done += (uint64_t)(SCRIPT_WORK - s->meter.left);
-    run_end(s);
-    return error->len == from;
-}

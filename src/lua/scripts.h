@@ -112,10 +112,6 @@ void scripts_check_restore(struct scripts *s, const char *sha);
 /* Returns true, with an error in `error`, if the text exceeds `bytes_max`. */
 bool scripts_is_too_long(slice_t text, uint32_t bytes_max, struct buf *error);
 
-/* Returns true if `text` compiles. Otherwise it appends Redis' error to `error`. The script is not run, so a node can
- * check it before proposing it. */
-bool scripts_compile(struct scripts *s, slice_t text, struct buf *error);
-
 /* Returns a hash, never 0, of the engine's behaviour, with which nodes check that they run scripts identically. It is
  * equal for two engines that compute the same results and count the same work. It runs some test scripts, which takes
  * about a millisecond. */

@@ -110,22 +110,6 @@ struct map_node *map_find(struct map *m, uint64_t hash, const void *key, map_eq_
     return n != NULL ? n : table_find(&m->old, hash, key, eq);
 }
 
-void map_prefetch(const struct map *m, const uint64_t *hashes, size_t n, size_t node_bytes)
-{
-    if (m->now.buckets == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < n; i++) {
-        prefetch_memory(&m->now.buckets[hashes[i] & m->now.mask]);
-    }
-    for (size_t i = 0; i < n; i++) {
-        const char *first = (const char *)m->now.buckets[hashes[i] & m->now.mask];
-        for (size_t at = 0; first != NULL && at < node_bytes; at += CACHE_LINE_BYTES) {
-            prefetch_memory(first + at);
-        }
-    }
-}
-
 void map_insert(struct map *m, struct map_node *n, uint64_t hash)
 {
     map_drain(m);

@@ -33,8 +33,6 @@ void map_init(struct map *m);
 void map_fini(struct map *m); /* frees the tables, not the nodes */
 /* The node with this hash for which eq(node, key) holds, or NULL. */
 struct map_node *map_find(struct map *m, uint64_t hash, const void *key, map_eq_fn eq);
-/* Nodes with these hashes will be looked for soon: node_bytes from each on are asked of memory now and together. Changes nothing. */
-void map_prefetch(const struct map *m, const uint64_t *hashes, size_t n, size_t node_bytes);
 /* n must not be in the map, nor any node equal to it. */
 void map_insert(struct map *m, struct map_node *n, uint64_t hash);
 /* n must be in the map. */

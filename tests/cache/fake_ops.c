@@ -124,7 +124,6 @@ bool cache_op_encode(const slice_t *argv, uint32_t argc, struct buf *op, enum ca
 
 bool cache_op_is_object(slice_t name) { return name.len == 0; }
 bool cache_op_knows(slice_t name) { return name.len == 0; }
-const char *cache_op_name(uint32_t i) { return i == 0 ? "fake" : NULL; }
 bool cache_op_refuses_other(slice_t op) { return op.len == 0; }
 bool cache_op_heeds_other(slice_t op) { return op.len == 0; }
 bool cache_op_is_any_key(slice_t op) { return op.len == 0; }

@@ -7,6 +7,7 @@
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/legacy/replay/cache_entries.h"
+#include "nodes/legacy/replay/ops/cache_op_internal.h"
 #include "utils/limits.h"
 
 #include <stdio.h>
@@ -112,6 +113,21 @@ static void send_all(uint64_t number)
     }
 }
 
+/* Marks the value of a SET as the reference to a large value. */
+static bool make_large(struct buf *op)
+{
+    struct op o;
+    if (!op_get(buf_slice(op), &o) || o.kind != OP_SET) {
+        return false;
+    }
+    struct buf encoded = {0};
+    o.flags |= OP_LARGE;
+    op_put(&encoded, &o);
+    buf_swap(op, &encoded);
+    buf_fini(&encoded);
+    return cache_op_valid(buf_slice(op));
+}
+
 /* Applies a command and returns its reply. An argument "*" stands for the large value `number`. For a command without a
  * large value, `number` is 0. */
 static slice_t run(uint64_t number, const char *command)
@@ -126,7 +142,7 @@ static slice_t run(uint64_t number, const char *command)
         argv[n++] = slice_eq(arg, SLICE_LIT("*")) ? buf_slice(&reference) : arg;
     }
     assert_true(cache_op_encode(argv, n, &op, &access, &error));
-    assert_true(number == 0 || cache_op_make_large(&op));
+    assert_true(number == 0 || make_large(&op));
     put_head(CACHE_ENTRY_BATCH);
     buf_put_u64(&w.entry, 1700000000);
     buf_put_u32(&w.entry, 1);

@@ -201,19 +201,19 @@ static void test_what_changes(void **state)
     expect_change("EXPIRE k -1", CACHE_DELETE);
 }
 
-static void test_reads_and_overwrites(void **state)
+static void test_reads_and_writes(void **state)
 {
-    static const struct { const char *line; bool writes, overwrites; } ops[] = {
-        {"GET k", false, false}, {"GETEX k", false, false}, {"GETEX k PERSIST", true, false}, {"TOUCH k", false, false}, {"BITPOS k 1", false, false},
-        {"PEXPIRETIME k", false, false}, {"OBJECT ENCODING k", false, false}, {"SET k v", true, true}, {"SET k v PX 5", true, true}, {"SETEX k 5 v", true, true},
-        {"PSETEX k 5 v", true, true}, {"SET k v EXAT 5", true, false}, {"SET k v KEEPTTL", true, false}, {"SET k v GET", true, false}, {"GETSET k v", true, false},
-        {"SETNX k v", true, false}, {"SET k v XX", true, false}, {"SET k v IFEQ v", true, false}, {"SET k v FENCE l 1", true, false}, {"DEL k", true, false},
-        {"DELEX k IFEQ v", true, false}, {"APPEND k v", true, false}, {"EXPIRE k 5", true, false},
+    static const struct { const char *line; bool writes; } ops[] = {
+        {"GET k", false}, {"GETEX k", false}, {"GETEX k PERSIST", true}, {"TOUCH k", false}, {"BITPOS k 1", false},
+        {"PEXPIRETIME k", false}, {"OBJECT ENCODING k", false}, {"SET k v", true}, {"SET k v PX 5", true}, {"SETEX k 5 v", true},
+        {"PSETEX k 5 v", true}, {"SET k v EXAT 5", true}, {"SET k v KEEPTTL", true}, {"SET k v GET", true}, {"GETSET k v", true},
+        {"SETNX k v", true}, {"SET k v XX", true}, {"SET k v IFEQ v", true}, {"SET k v FENCE l 1", true}, {"DEL k", true},
+        {"DELEX k IFEQ v", true}, {"APPEND k v", true}, {"EXPIRE k 5", true},
     };
     (void)state;
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
         assert_true(encode(ops[i].line));
-        if ((access == CACHE_WRITES) != ops[i].writes || cache_op_overwrites(buf_slice(&op)) != ops[i].overwrites) {
+        if ((access == CACHE_WRITES) != ops[i].writes) {
             fail_msg("%s", ops[i].line);
         }
     }
@@ -320,7 +320,6 @@ static void test_damaged_ops(void **state)
         }
         struct op o;
         if (!op_get(buf_slice(&op), &o)) {
-            assert_false(cache_op_overwrites(buf_slice(&op)));
             continue;
         }
         valid++;
@@ -421,7 +420,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_conditions_on_the_value), cmocka_unit_test(test_delex), cmocka_unit_test(test_fencing_tokens), cmocka_unit_test(test_what_changes),
-        cmocka_unit_test(test_reads_and_overwrites), cmocka_unit_test(test_clocks), cmocka_unit_test(test_other_types), cmocka_unit_test(test_limits), cmocka_unit_test(test_damaged_ops),
+        cmocka_unit_test(test_reads_and_writes), cmocka_unit_test(test_clocks), cmocka_unit_test(test_other_types), cmocka_unit_test(test_limits), cmocka_unit_test(test_damaged_ops),
         cmocka_unit_test(test_reals_as_the_processor),
     };
     return cmocka_run_group_tests(tests, NULL, fini);

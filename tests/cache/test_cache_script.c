@@ -55,13 +55,50 @@ static int end(void **state)
     return 0;
 }
 
+/* A script as it comes behind kind and wall time of an ATOMIC entry. Its keys all begin with `prefix`, which it does
+ * not see; without keys it belongs to where `prefix` does. */
+struct cache_script {
+    slice_t prefix, text;
+    slice_t denied /* commands that it may not call, each with a space behind it */;
+    const slice_t *keys;
+    uint32_t n_keys;
+    const slice_t *args;
+    uint32_t n_args;
+    bool reads_only;
+    uint64_t user; /* who sent it (idem_user), or 0; not before FEATURE_SCOPED_IDS */
+};
+
+static void put_script(struct buf *out, const struct cache_script *s)
+{
+    enum { KEYED = 1, READS_ONLY = 2, HAS_USER = 4 };
+    struct buf op = {0};
+    buf_put_u8(&op,
+               (uint8_t)((s->n_keys > 0 ? KEYED : 0) | (s->reads_only ? READS_ONLY : 0) | (s->user ? HAS_USER : 0)));
+    if (s->user != 0) {
+        buf_put_u64(&op, s->user);
+    }
+    buf_put_bytes(&op, s->prefix);
+    buf_put_bytes(&op, s->text);
+    buf_put_bytes(&op, s->denied);
+    buf_put_u32(&op, s->n_args);
+    for (uint32_t i = 0; i < s->n_args; i++) {
+        buf_put_bytes(&op, s->args[i]);
+    }
+    buf_put_u32(out, s->n_keys > 0 ? s->n_keys : 1);
+    cache_put_op(out, s->n_keys > 0 ? s->keys[0] : s->prefix, buf_slice(&op));
+    for (uint32_t i = 1; i < s->n_keys; i++) {
+        cache_put_op(out, s->keys[i], SLICE_NONE);
+    }
+    buf_fini(&op);
+}
+
 static void put(const struct cache_script *s)
 {
     buf_clear(&w.entry);
     cache_put_head(&w.entry, CACHE_ENTRY_ATOMIC, (struct request_id){3, w.index + 1}, w.index);
     buf_put_u8(&w.entry, CACHE_MULTI_SCRIPT);
     buf_put_u64(&w.entry, WALL_MS);
-    cache_put_script(&w.entry, s);
+    put_script(&w.entry, s);
 }
 
 /* Applies w.entry to both replicas. Returns the reply, or an empty slice if the entry was rejected as malformed. */

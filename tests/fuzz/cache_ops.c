@@ -26,7 +26,6 @@ static void run(slice_t op, const struct cache_item *item)
     syn_assert(resp_reply_size(buf_slice(&reply)) == reply.len && slice_eq(buf_slice(&reply), buf_slice(&again)));
     syn_assert(one.kind == two.kind && one.expire_ms == two.expire_ms && slice_eq(buf_slice(&one.value), buf_slice(&two.value)));
     syn_assert(one.value.len <= LIMIT_VALUE_BYTES && (one.kind == CACHE_PUT || one.value.len == 0));
-    syn_assert(!cache_op_overwrites(op) || (one.kind == CACHE_PUT && !one.guarded));
     syn_assert(one.expire_ms == 0 || one.expire_ms > clock.now_ms);
     buf_fini(&one.value);
     buf_fini(&two.value);
@@ -37,9 +36,7 @@ static void run(slice_t op, const struct cache_item *item)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     slice_t op = slice_of(data, size);
-    bool overwrites = cache_op_overwrites(op);
     if (!cache_op_valid(op)) {
-        syn_assert(!overwrites);
         return 0;
     }
     for (size_t i = 0; i < sizeof items / sizeof items[0]; i++) {

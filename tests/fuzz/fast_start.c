@@ -2,6 +2,7 @@
  * takes longer under the sanitizers than most inputs do. The linker sends the calls here (meson.build), where the first
  * result is reused. The results depend on nothing but the program, so the inputs remain independent. */
 #include "lua/scripts.h"
+#include "../scripts/compile_only.h"
 #include "nodes/replicated/access/command_catalogue.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
@@ -14,7 +15,7 @@ __attribute__((constructor)) static void start_idle_engine(void)
 {
     struct buf error = {0};
     idle_engine = scripts_new(NULL);
-    syn_assert(scripts_compile(idle_engine, SLICE_LIT("return 1"), &error));
+    syn_assert(compile_only(idle_engine, SLICE_LIT("return 1"), &error));
 }
 
 __attribute__((destructor)) static void stop_idle_engine(void)

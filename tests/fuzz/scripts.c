@@ -1,6 +1,7 @@
 /* A libFuzzer target that runs arbitrary bytes as a script, with its first eight bytes as the key. Two engines must
- * give the same, complete reply, and scripts_compile must predict whether running the script gives a compile error. */
+ * give the same, complete reply, and compile_only must predict whether running the script gives a compile error. */
 #include "communication/resp.h"
+#include "../scripts/compile_only.h"
 #include "lua/script_calls.h"
 #include "scripts/fake_host.h"
 #include "utils/assert.h"
@@ -55,7 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     run_from_image(text, args, (struct ceiling){0});
     run_from_image(text, args, (struct ceiling){SCRIPT_WORK / 8, SCRIPT_MEMORY_BYTES});
     script_list_calls(text, check_listed_name, &text);
-    bool compiles = scripts_compile(scripts[0], text, &error);
+    bool compiles = compile_only(scripts[0], text, &error);
     syn_assert(compiles == (error.len == 0));
     syn_assert(compiles || slice_eq(buf_slice(&error), buf_slice(&reply[0])));
     syn_assert(!compiles || reply[0].len < sizeof compiling ||

@@ -5,7 +5,7 @@
 
 #include "../utils/test.h"
 #include "nodes/legacy/replay/queue_keys.h"
-#include "nodes/legacy/replay/topics_keys.h"
+#include "stream_key_writer.h"
 #include "test_cluster_version.h"
 #include "utils/database.h"
 #include "utils/hash_ring.h"
@@ -200,11 +200,6 @@ static uint64_t key(const char *name)
     return queue_sm_key(q.sm, slice_str(name), &k) ? k.id : 0;
 }
 
-static void collect(void *arg, const struct stream_key *k)
-{
-    buf_put_u64(arg, k->id);
-}
-
 static void a_stream_is_a_key_once_it_was_used(void **state)
 {
     (void)state;
@@ -327,42 +322,6 @@ static void a_rename_changes_no_snapshot_that_has_begun(void **state)
     buf_fini(&meanwhile);
 }
 
-static void pages_go_on_while_streams_come_and_go(void **state)
-{
-    (void)state;
-    enum { STREAMS = 50 };
-    char name[24];
-    uint32_t seen[STREAMS + 1] = {0};
-    for (uint64_t i = 1; i <= STREAMS; i++) {
-        snprintf(name, sizeof name, i % 2 ? "s%d" : "{db#3}s%d", (int)i);
-        open_named(100 + i, 100 + i, name);
-        add(100 + i);
-    }
-    assert_int_equal(queue_sm_key_count(q.sm, 3), STREAMS / 2);
-    uint64_t cursor = 0, gone = 0;
-    do {
-        struct buf page = {0};
-        cursor = queue_sm_keys(q.sm, cursor, 4, 3, false, collect, &page);
-        assert_true(page.len <= 4 * sizeof(uint64_t));
-        for (size_t at = 0; at < page.len; at += sizeof(uint64_t)) {
-            uint64_t id = le64_get(page.ptr + at);
-            seen[id - 100]++;
-            gone = id;
-        }
-        buf_fini(&page);
-        world_begin(&q, QUEUE_OP_DROP); /* Drop the stream at which the next page begins. */
-        queue_put_drop(&q.op, gone);
-        world_apply(&q);
-    } while (cursor != 0);
-    for (uint32_t i = 1; i <= STREAMS; i++) {
-        assert_int_equal(seen[i], i % 2 == 0);
-    }
-    struct buf all = {0};
-    assert_int_equal(queue_sm_keys(q.sm, 0, 1000, DATABASES, false, collect, &all), 0);
-    assert_true(all.len / sizeof(uint64_t) > STREAMS / 2 && all.len / sizeof(uint64_t) < STREAMS);
-    buf_fini(&all);
-}
-
 static void nobody_finds_a_renamed_stream_by_its_former_id(void **state)
 {
     (void)state;
@@ -399,7 +358,6 @@ int main(void)
         T(a_stale_id_deletes_nothing),
         T(a_former_id_drops_nothing),
         T(a_rename_changes_no_snapshot_that_has_begun),
-        T(pages_go_on_while_streams_come_and_go),
         T(nobody_finds_a_renamed_stream_by_its_former_id),
     };
     if (test_cluster_version() < FEATURE_STREAM_KEYS) {

@@ -4,7 +4,7 @@
  *
  * test_topic_chaos [SEED [STEPS]] */
 #include "test_cluster_version.h"
-#include "nodes/legacy/replay/topics_keys.h"
+#include "stream_key_writer.h"
 #include "topic_world.h"
 
 #include "utils/assert.h"

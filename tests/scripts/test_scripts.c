@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "communication/resp.h"
+#include "compile_only.h"
 #include "scripts/fake_host.h"
 
 static struct scripts *scripts;
@@ -173,9 +174,9 @@ static void test_compile(void **state)
 {
     (void)state;
     struct buf error = {0};
-    assert_true(scripts_compile(scripts, SLICE_LIT("return redis.call('get', KEYS[1])"), &error));
+    assert_true(compile_only(scripts, SLICE_LIT("return redis.call('get', KEYS[1])"), &error));
     assert_int_equal(error.len, 0);
-    assert_false(scripts_compile(scripts, SLICE_LIT("if"), &error));
+    assert_false(compile_only(scripts, SLICE_LIT("if"), &error));
     assert_true(slice_eq(
         buf_slice(&error),
         SLICE_LIT("-ERR Error compiling script (new function): user_script:1: unexpected symbol near '<eof>'\r\n")));
@@ -183,8 +184,8 @@ static void test_compile(void **state)
     uint8_t *text = buf_reserve(&error, SCRIPT_TEXT_BYTES + 1);
     memset(text, ' ', SCRIPT_TEXT_BYTES + 1);
     struct buf why = {0};
-    assert_true(scripts_compile(scripts, slice_of(text, SCRIPT_TEXT_BYTES), &why));
-    assert_false(scripts_compile(scripts, slice_of(text, SCRIPT_TEXT_BYTES + 1), &why));
+    assert_true(compile_only(scripts, slice_of(text, SCRIPT_TEXT_BYTES), &why));
+    assert_false(compile_only(scripts, slice_of(text, SCRIPT_TEXT_BYTES + 1), &why));
     buf_fini(&why);
     buf_fini(&error);
     assert_true(scripts_is_read_only(SLICE_LIT("#!lua flags=allow-oom,no-writes\n")));

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 NODES = 'src/nodes/'
 LEGACY = NODES + 'legacy/'
-LEGACY_USERS_MAX = 15
+LEGACY_USERS_MAX = 12
 THIS_FILE = 'tools/lint/structure_layers.py'
 
 # Receives a finding: the file, the line, the rule and the text.

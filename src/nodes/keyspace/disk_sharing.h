@@ -5,8 +5,7 @@
 
 struct node;
 
-/* Implements service.measure_tenants for RESOURCE_DISK. It also sets the log's slack, and the pace of large writes.
- * It changes only the fields of *n and the metered sizes, because upgrade_forecast.c calls it with a shallow copy. */
+/* Implements service.measure_tenants for RESOURCE_DISK. It also sets the log's slack, and the pace of large writes. */
 void disk_sharing_measure(struct node *n);
 
 #endif

@@ -33,16 +33,6 @@ struct home_key *home_key_find(struct home *h, slice_t key)
     return n != NULL ? CONTAINER_OF(n, struct home_key, by_key) : NULL;
 }
 
-void home_prefetch(const struct home *h, struct reader keys)
-{
-    uint64_t hashes[HOME_PREFETCH_MAX];
-    size_t n = 0;
-    while (n < HOME_PREFETCH_MAX && keys.ok && reader_left(&keys) > 0) {
-        hashes[n++] = hash_bytes(h->o.hash_key, reader_bytes(&keys));
-    }
-    map_prefetch(&h->keys, hashes, n, sizeof(struct home_key));
-}
-
 static uint64_t bit(uint8_t slot)
 {
     return slot == NO_SLOT ? 0 : 1ull << slot;

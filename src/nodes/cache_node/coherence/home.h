@@ -72,9 +72,6 @@ void home_timers(struct home *h);
 uint64_t home_deadline(const struct home *h);
 bool home_is_listened(const struct home *h);          /* somebody wants to hear of every write */
 
-/* The first of these keys, each as by buf_put_bytes, will be asked for soon (map_prefetch). */
-enum { HOME_PREFETCH_MAX = 32 };
-void home_prefetch(const struct home *h, struct reader keys);
 
 /* Writes through. Each key of a write: home_proposed when its entry is in the log, home_applied when memory has it, home_owned when its reply leaves. `writer`
  * is the node whose client wrote; 0: nobody's, all copies go (expiry, FLUSHALL, commands over several keys). again: memory has this write already. */

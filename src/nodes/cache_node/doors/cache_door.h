@@ -167,7 +167,6 @@ struct cache_conn {
     uint64_t caching_at;        /* ... as long as conn.others is this */
     uint32_t awaited_copies;    /* Fetches that the next command waits for (track_await_copies). */
     uint64_t copies_fetched_at; /* One more than conn.non_client_commands when they began. */
-    bool tracks_txn;       /* what its transaction reads */
     conn_id_t track_redirect;   /* 0: to itself */
     struct buf prefixes;        /* n_prefixes, buf_put_bytes each */
     uint32_t n_prefixes;

@@ -18,7 +18,7 @@ enum cache_multi {
     CACHE_MULTI_ABANDON, /* one key; op: u64 token: the right ends; 1, or 0 when it was over */
     CACHE_MULTI_TXN, /* a transaction's: any ops, done in order; a key may come several times. Its reply is no RESP: u32
                         length and RESP3 of each */
-    CACHE_MULTI_SCRIPT,  /* the keys that a script names; the first has the script (cache_put_script). Not before
+    CACHE_MULTI_SCRIPT,  /* the keys that a script names; the first has the script (cache_sm_script.c). Not before
                             FEATURE_SCRIPTS */
     CACHE_MULTI_SCRIPTS, /* several of them in their order, each by itself: as ALL, with SEVERAL and NAMED. An empty
                             answer: it was not run, and is to be sent again */
@@ -43,20 +43,6 @@ enum cache_txn_verdict {
 /* May this ATOMIC entry with ALL be done now? Then every op of it will be. */
 enum cache_txn_verdict cache_sm_validate(struct cache_sm *m, uint64_t now_ms, slice_t entry);
 void cache_put_op(struct buf *out, slice_t key, slice_t op); /* of a batch; the caller counts */
-/* A script as it comes behind kind and wall time of an ATOMIC entry. Its keys all begin with `prefix`, which it does
- * not see; without keys it belongs to where `prefix` does. */
-struct cache_script {
-    slice_t prefix, text;
-    slice_t denied /* commands that it may not call, each with a space behind it */;
-    const slice_t *keys;
-    uint32_t n_keys;
-    const slice_t *args;
-    uint32_t n_args;
-    bool reads_only;
-    uint64_t user; /* who sent it (idem_user), or 0; not before FEATURE_SCOPED_IDS */
-};
-void cache_put_script(struct buf *out, const struct cache_script *s);
-const char *cache_script_command(uint32_t i); /* that a script may call, in upper case; NULL: there are not so many */
 
 /* Returns true if `op` is the cache's part of a transaction. Such a part is valid only inside a transaction entry
  * (transactions.h), never as an entry of its own. */

@@ -50,29 +50,6 @@ struct script_run {
     bool changed;
 };
 
-void cache_put_script(struct buf *out, const struct cache_script *s)
-{
-    struct buf op = {0};
-    buf_put_u8(&op,
-               (uint8_t)((s->n_keys > 0 ? KEYED : 0) | (s->reads_only ? READS_ONLY : 0) | (s->user ? HAS_USER : 0)));
-    if (s->user != 0) {
-        buf_put_u64(&op, s->user);
-    }
-    buf_put_bytes(&op, s->prefix);
-    buf_put_bytes(&op, s->text);
-    buf_put_bytes(&op, s->denied);
-    buf_put_u32(&op, s->n_args);
-    for (uint32_t i = 0; i < s->n_args; i++) {
-        buf_put_bytes(&op, s->args[i]);
-    }
-    buf_put_u32(out, s->n_keys > 0 ? s->n_keys : 1);
-    cache_put_op(out, s->n_keys > 0 ? s->keys[0] : s->prefix, buf_slice(&op));
-    for (uint32_t i = 1; i < s->n_keys; i++) {
-        cache_put_op(out, s->keys[i], SLICE_NONE);
-    }
-    buf_fini(&op);
-}
-
 static bool get_script(slice_t bytes, struct script_op *s)
 {
     struct reader r = reader_of(bytes);
@@ -325,12 +302,6 @@ static const struct script_key_command *find(slice_t name)
         }
     }
     return NULL;
-}
-
-const char *cache_script_command(uint32_t i)
-{
-    enum { SEVERAL = sizeof COMMANDS / sizeof COMMANDS[0] };
-    return i < SEVERAL ? COMMANDS[i].name : cache_op_name(i - SEVERAL);
 }
 
 /* Each name has a space behind it. */

@@ -7,8 +7,6 @@
 #include "nodes/legacy/replay/queue_keys.h"
 #include "utils/hash.h"
 
-enum { LOOKS_MAX = 10000 }; /* streams that one question goes past */
-
 static bool name_eq(const struct map_node *m, const void *key)
 {
     return slice_eq(topic_name(CONTAINER_OF(m, struct topic, by_name)), *(const slice_t *)key);
@@ -72,25 +70,6 @@ bool queue_sm_key(const struct queue_sm *sm, slice_t name, struct stream_key *ou
         *out = key_of(t);
     }
     return t != NULL && stream_is_directory_key(t);
-}
-
-uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uint32_t database, bool empty,
-                       void (*fn)(void *arg, const struct stream_key *k), void *arg)
-{
-    const struct list *it = streams_after(sm, cursor);
-    const struct topic *last = NULL;
-    for (uint32_t found = 0, looks = 0; it != &sm->streams && found < count && looks < LOOKS_MAX;
-         it = it->next, looks++) {
-        last = CONTAINER_OF(it, struct topic, of_streams);
-        if ((stream_is_directory_key(last) || (empty && last->is_named && last->n_parts > 0)) &&
-            (database == DATABASES || database_of(topic_name(last)) == database)) {
-            struct stream_key k = key_of(last);
-            fn(arg, &k);
-            found++;
-        }
-    }
-    sm->keys_at = last;
-    return it == &sm->streams || last == NULL ? 0 : stream_cursor(last);
 }
 
 void queue_keys_check(const struct queue_sm *sm)

@@ -15,12 +15,6 @@ struct stream_key {
 /* Returns true if the name is a key. *out is also set for a stream that is no key yet. */
 bool queue_sm_key(const struct queue_sm *sm, slice_t name, struct stream_key *out);
 
-/* Calls fn for up to `count` keys of a database (DATABASES: of all) after `cursor`, which is 0 at first. Returns the
- * next cursor, or 0 at the end. A key that exists from the first call to the last is listed at least once. With
- * `empty`, streams that are no keys are listed too. */
-uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uint32_t database, bool empty,
-                       void (*fn)(void *arg, const struct stream_key *k), void *arg);
-
 /* Takes time in proportion to the partitions that have changed since the last call. */
 uint64_t queue_sm_key_count(struct queue_sm *sm, uint32_t database);
 

@@ -22,18 +22,6 @@ static const struct script_command *find(slice_t name)
     return NULL;
 }
 
-const char *cache_callable_name(uint32_t i)
-{
-    for (size_t t = 0; t < sizeof TABLES / sizeof TABLES[0]; t++) {
-        for (const struct script_command *c = TABLES[t]; c->name != NULL; c++) {
-            if (i-- == 0) {
-                return c->name;
-            }
-        }
-    }
-    return NULL;
-}
-
 bool cache_call_other(void *arg, const struct script_host_call *c, struct buf *reply)
 {
     struct group_cache *q = group_cache(arg);

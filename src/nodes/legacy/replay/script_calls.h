@@ -10,7 +10,4 @@ struct script_host_call;
  * node_group that is applying the script's entry. Returns false if no service has the command. */
 bool cache_call_other(void *arg, const struct script_host_call *c, struct buf *reply);
 
-/* Returns the name of the i-th command that other services offer to scripts, or NULL if `i` is past the last. */
-const char *cache_callable_name(uint32_t i);
-
 #endif

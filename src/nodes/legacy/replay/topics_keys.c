@@ -188,26 +188,3 @@ bool topics_expiry(const struct topics *t, uint64_t topic, uint64_t now_ms, uint
     *unix_ms = x->end_unix_ms;
     return true;
 }
-
-void topic_put_end(struct buf *out, const uint64_t *topics, uint32_t n)
-{
-    for (uint32_t i = 0; i < n; i++) {
-        buf_put_u64(out, topics[i]);
-    }
-}
-
-void topic_put_expire(struct buf *out, const struct topic_expire *e)
-{
-    buf_put_u64(out, e->topic);
-    buf_put_u8(out, e->flags);
-    buf_put_u64(out, e->left_ms);
-    buf_put_u64(out, e->unix_ms);
-}
-
-void topic_put_rename(struct buf *out, uint64_t topic, slice_t name, bool only_new, uint64_t instead)
-{
-    buf_put_u64(out, topic);
-    buf_put_u8(out, only_new);
-    buf_put_u64(out, instead);
-    buf_put_bytes(out, name);
-}

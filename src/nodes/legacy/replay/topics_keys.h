@@ -20,10 +20,6 @@ struct topic_expire {
  *   EXPIRE  u8 enum expired
  *   RENAME  u64 the stream that was replaced, or 0, then a topic row */
 enum expired { EXPIRE_REFUSED = 0, EXPIRE_SET, EXPIRE_GONE, EXPIRE_NONE /* no stream has that ID */ };
-void topic_put_end(struct buf *out, const uint64_t *topics, uint32_t n);
-void topic_put_expire(struct buf *out, const struct topic_expire *e);
-/* With `only_new`, the operation is refused if a stream other than `instead` already has the name. */
-void topic_put_rename(struct buf *out, uint64_t topic, slice_t name, bool only_new, uint64_t instead);
 
 /* These apply the three operations. `at` is the offset of the reply's code. */
 void topic_op_end(struct topics *t, struct reader *r, struct buf *reply);

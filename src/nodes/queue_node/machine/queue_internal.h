@@ -301,7 +301,7 @@ struct queue_sm {
     uint64_t wall_ms_max;      /* of the next operation; 0: none. No part of the state */
     struct map topics, names, streams_by_name;
     struct list topics_all, partitions, streams;
-    const struct topic *keys_at; /* where queue_sm_keys stopped last; NULL: unknown */
+    const struct topic *keys_at; /* where the last listing of streams stopped; NULL: unknown */
     uint64_t keys[DATABASES];  /* streams that are keys, as far as queue_sm_measure has looked */
     uint64_t n_partitions;
     uint64_t n_limiters;
@@ -613,7 +613,6 @@ uint64_t stream_counted_bytes(const struct topic *t);          /* against the me
 bool stream_bytes_are_correct(const struct queue_sm *sm);      /* Compares sm.stream_bytes with the sum over all streams. */
 bool stream_is_used(const struct topic *t);
 uint64_t stream_cursor(const struct topic *t);
-const struct list *streams_after(const struct queue_sm *sm, uint64_t cursor); /* in sm.streams */
 struct topic *stream_first_flushed(const struct queue_sm *sm); /* NULL: none waits to be freed */
 void streams_free_flushed(struct queue_sm *sm);                /* a bounded number of them */
 void queue_op_manage_stream(struct queue_sm *sm, struct reader *r);

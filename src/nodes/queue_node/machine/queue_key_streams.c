@@ -475,7 +475,7 @@ uint64_t stream_cursor(const struct topic *t)
     return t->n_parts > 0 ? t->parts[0]->serial : 0;
 }
 
-const struct list *streams_after(const struct queue_sm *sm, uint64_t cursor)
+static const struct list *streams_after(const struct queue_sm *sm, uint64_t cursor)
 {
     bool resumes = sm->keys_at != NULL && stream_cursor(sm->keys_at) <= cursor && cursor > 0;
     const struct list *it = resumes ? sm->keys_at->of_streams.next : sm->streams.next;

@@ -6,7 +6,7 @@
 #include "utils/glob.h"
 
 enum context { ALONE, IN_TRANSACTION, IN_SCRIPT };
-enum { UUID_BYTES = 36, LIBRARY_KEY_BYTES = 1024 };
+enum { LIBRARY_KEY_BYTES = 1024 };
 
 /* Only their names distinguish these writes of job libraries from those of producers. */
 static const struct library_write {
@@ -82,13 +82,6 @@ static enum drain_class classify(const struct command *cmd, const slice_t *argv,
 enum drain_class drain_class_of_command(const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
     return classify(cmd, argv, argc, ALONE);
-}
-
-enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *argv, uint32_t argc)
-{
-    /* This may be the first half of Celery's record, of which drain_class_of_transaction() checks the second. */
-    bool indexes_task = strcmp(cmd->name, "ZADD") == 0 && argc == 4 && argv[3].len == UUID_BYTES;
-    return indexes_task ? DRAIN_ESSENTIAL : classify(cmd, argv, argc, IN_TRANSACTION);
 }
 
 static struct cache_item first_key(const struct command_context *c)

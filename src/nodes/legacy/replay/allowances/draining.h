@@ -6,9 +6,8 @@
 #include "nodes/legacy/replay/allowances/cache_sm_draining.h"
 #include "nodes/replicated/engine/execution.h"
 
-/* These classify a command with a valid arity that is sent alone, and one that is part of a transaction. */
+/* Classifies a command with a valid arity that is sent alone. */
 enum drain_class drain_class_of_command(const struct command *cmd, const slice_t *argv, uint32_t argc);
-enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *argv, uint32_t argc);
 
 /* Classifies the script with this text by its first write. */
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script);

@@ -101,12 +101,6 @@ static const struct command *find_plain(slice_t name)
     return NULL;
 }
 
-const char *cache_op_name(uint32_t i)
-{
-    enum { PLAIN = sizeof commands / sizeof commands[0] };
-    return i < PLAIN ? commands[i].name : i == PLAIN ? "object" : i == PLAIN + 1 ? "memory" : NULL;
-}
-
 bool cache_op_knows(slice_t name)
 {
     return cache_op_is_object(name) || find_plain(name) != NULL;
@@ -161,11 +155,6 @@ bool cache_op_valid(slice_t op)
     return op_get(op, &o);
 }
 
-bool cache_op_reads(slice_t op)
-{
-    return op.len > 0 && op.ptr[0] < OP_READS_END;
-}
-
 bool cache_op_is_any_key(slice_t op)
 {
     static const uint8_t kinds[] = {OP_EXISTS, OP_TYPE, OP_TTL, OP_ENCODING, OP_REFCOUNT, OP_IDLETIME, OP_USAGE, OP_DEL, OP_EXPIRE, OP_PERSIST};
@@ -203,27 +192,10 @@ bool cache_op_heeds_other(slice_t op)
     return only_new || cache_op_refuses_other(op);
 }
 
-bool cache_op_peeks(slice_t op)
-{
-    return op.len > 0 && op.ptr[0] >= OP_ENCODING && op.ptr[0] < OP_READS_END;
-}
-
-bool cache_op_overwrites(slice_t op)
-{
-    struct op o;
-    return op_get(op, &o) && o.kind == OP_SET && o.flags == 0 && (o.time == OP_TIME_NONE || o.time == OP_TIME_IN);
-}
-
 bool cache_op_ends_fill(slice_t op)
 {
     uint8_t kind = op.ptr[0];
     return kind >= OP_SET && kind != OP_GETEX && kind != OP_EXPIRE && kind != OP_PERSIST;
-}
-
-bool cache_op_shrinks(slice_t op)
-{
-    struct op o;
-    return op_get(op, &o) && (o.kind == OP_DEL || o.kind == OP_DELEX || o.kind == OP_GETDEL || o.kind == OP_EXPIRE);
 }
 
 size_t cache_op_growth(slice_t op)

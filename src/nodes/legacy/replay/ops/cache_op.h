@@ -1,7 +1,6 @@
-/* What a command does to the value of one key: the same code runs on memory (cache_sm.h) and on an owned line
- * (cacher.h).
+/* What a command in an old entry or script does to the value of one key.
  *
- * A command's words become an op once, at the door, where everything that does not depend on the value is checked:
+ * A command's words become an op once, when everything that does not depend on the value is checked:
  * syntax, integers, ranges, with Redis' own words. An op is opaque bytes, the same on every node. Running one is
  * deterministic: nothing but its arguments. */
 #ifndef SYN_NODES_LEGACY_REPLAY_OPS_CACHE_OP_H
@@ -14,14 +13,11 @@
  * there is such a command and only its words are wrong. */
 bool cache_op_is_object(slice_t name); /* OBJECT and MEMORY: their key comes third */
 bool cache_op_knows(slice_t name);     /* there is such a command of one key */
-const char *cache_op_name(uint32_t i); /* of those; NULL: there are not so many */
 bool cache_op_encode(const slice_t *argv, uint32_t argc, struct buf *op, enum cache_access *access, struct buf *error);
-/* op, of a command whose value is a stand-in, says so from now on. False: no such command takes one. */
-bool cache_op_make_large(struct buf *op);
-bool cache_op_large(slice_t op, slice_t *value); /* it does: here it is */
+/* Returns true, and the reference in *value, if the operation writes a large value. */
+bool cache_op_large(slice_t op, slice_t *value);
 /* True: op is well-formed and may be run. For bytes that came from a peer or a disk. */
 bool cache_op_valid(slice_t op);
-bool cache_op_reads(slice_t op);
 /* True: it is about a key, whatever that holds: EXISTS, TYPE, DEL, expiries, OBJECT, MEMORY. */
 bool cache_op_is_any_key(slice_t op);
 /* In a transaction or a script, where another service has the key: only EXISTS, TYPE and OBJECT have an answer. */
@@ -31,16 +27,9 @@ void cache_op_on_other(slice_t op, const char *type, struct buf *reply);
  * the name. */
 bool cache_op_refuses_other(slice_t op);
 bool cache_op_heeds_other(slice_t op); /* the same, and of SET ... NX, which does nothing then */
-/* True: it looks at a key without using it. */
-bool cache_op_peeks(slice_t op);
-/* True: a write that puts the same value whatever was there: SET without NX, XX, GET, KEEPTTL, IFEQ, IFNE, FENCE, EXAT,
- * PXAT. Run on an absent item it makes the same. DEL is none: what is absent it leaves as it is. */
-bool cache_op_overwrites(slice_t op);
 /* True: whoever runs it says what the value is now, even where it finds nothing to do: DEL of what is absent. What only
  * looks or moves an expiry does not. The op is valid. */
 bool cache_op_ends_fill(slice_t op);
-/* True: it takes a value away, or says when it will go: a full disk takes it. */
-bool cache_op_shrinks(slice_t op);
 /* By how many bytes it makes a value longer at most; 0: never. */
 size_t cache_op_growth(slice_t op);
 /* True: it names a token older than the newest that the key has seen of that lock, and would be refused. */

@@ -8,20 +8,6 @@
 #include "utils/assert.h"
 #include "utils/limits.h"
 
-bool cache_op_make_large(struct buf *op)
-{
-    struct op o;
-    if (!op_get(buf_slice(op), &o) || o.kind != OP_SET) {
-        return false;
-    }
-    struct buf encoded = {0};
-    o.flags |= OP_LARGE;
-    op_put(&encoded, &o);
-    buf_swap(op, &encoded);
-    buf_fini(&encoded);
-    return cache_op_valid(buf_slice(op));
-}
-
 bool cache_op_large(slice_t op, slice_t *value)
 {
     struct op o;
