@@ -246,7 +246,8 @@ void keyspace_next(struct sim *s, struct sim_client *c)
     if (s->healed || keyspace_is_subscriber(s, c) || prng_chance(&c->prng, 30000)) {
         client_close(s, c);
     }
-    if ((s->healed && !cache_serves(s, node)) || (c->conn < 0 && !client_connect(s, c, node))) {
+    if (!s->nodes[c->conn < 0 ? node : c->node].up || (s->healed && !cache_serves(s, node)) ||
+        (c->conn < 0 && !client_connect(s, c, node))) {
         client_close(s, c);
         idle(s, c);
         return;
