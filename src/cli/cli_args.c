@@ -8,6 +8,7 @@
 #include "utils/database.h"
 #include "utils/limits.h"
 #include "utils/settings/units.h"
+#include "utils/text/text.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -125,7 +126,6 @@ const struct cli_option CLI_OPTIONS[] = {
     {"retire", 0, OPT_TEXT, AT(retire), 0, 0, "ID", "remove a stopped archive from status, metrics and alerts; its files stay"},
     {"retain", 0, OPT_DURATION, AT(retain_ms), 1000, UINT64_C(3660) * 86400000, "TIME", "with --follow: how far back the archive must reach (default 7d)"},
     {"until", 0, OPT_TEXT, AT(until), 0, 0, "WHEN", "restore an archive to this time, as in '2026-11-23 14:05:30' or '10m ago' (default: its end)"},
-    {"wait-for-replicas", 0, OPT_FLAG, AT(wait_for_replicas), 0, 0, NULL, "has no effect: the new cluster always refuses writes until its replicas have joined"},
     {"shards", 0, OPT_NUMBER, AT(shards), 1, 1024, "N", "divide the keys of database 0 among N Raft groups"},
     {"old-cluster-stopped", 0, OPT_FLAG, AT(old_cluster_stopped), 0, 0, NULL, "confirm that every node of the old cluster is stopped, and will stay so"},
     {"lock-pause", 0, OPT_DURATION, AT(lock_pause_ms), 0, LIMIT_TTL_MS, "TIME", "grant no new lock for this long at first (default LOCK_TTL)"},
@@ -233,39 +233,12 @@ void cli_options_init(struct cli_options *o)
     };
 }
 
-static uint32_t smaller(uint32_t a, uint32_t b)
-{
-    return a < b ? a : b;
-}
-
-/* Edit distance with one row (Wagner and Fischer 1974); words beyond 31 characters are nobody's typing error. */
-static uint32_t distance(const char *a, const char *b)
-{
-    uint32_t row[32], n = (uint32_t)strlen(b);
-    if (n > 31) {
-        return UINT32_MAX;
-    }
-    for (uint32_t j = 0; j <= n; j++) {
-        row[j] = j;
-    }
-    for (uint32_t i = 1; a[i - 1] != '\0'; i++) {
-        uint32_t diagonal = row[0];
-        row[0] = i;
-        for (uint32_t j = 1; j <= n; j++) {
-            uint32_t above = row[j];
-            row[j] = smaller(smaller(above, row[j - 1]) + 1, diagonal + (a[i - 1] != b[j - 1]));
-            diagonal = above;
-        }
-    }
-    return row[n];
-}
-
 const char *cli_nearest(const char *word, const char *const *words, uint32_t count)
 {
     const char *best = NULL;
     uint32_t best_distance = (uint32_t)(strlen(word) / 3 + 2);
     for (uint32_t i = 0; i < count; i++) {
-        uint32_t d = distance(word, words[i]);
+        uint32_t d = text_distance(slice_str(word), slice_str(words[i]));
         if (d < best_distance) {
             best = words[i];
             best_distance = d;
@@ -300,6 +273,10 @@ static void say_unknown(struct cli *c, const char *word)
 {
     const char *names[CLI_OPTIONS_MAX];
     uint32_t n = 0;
+    if (strcmp(word, "--wait-for-replicas") == 0) {
+        fprintf(c->err, "synaxis: %s is no longer an option, because a restored cluster always waits for its replicas: delete it\n", word);
+        return;
+    }
     for (uint32_t i = 0; i < CLI_OPTION_COUNT; i++) {
         if (cli_takes(c->command, &CLI_OPTIONS[i])) {
             names[n++] = CLI_OPTIONS[i].name;

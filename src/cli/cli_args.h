@@ -41,7 +41,6 @@ struct cli_options {
     const char *new_nodes, *gateways, *standby, *remove, *promoted; /* init */
     const char *dir; /* backup */
     uint64_t cluster_time; /* restore, on every node */
-    bool wait_for_replicas; /* restore */
     const char *until; /* restore */
     uint64_t shards, retain_ms; /* 0 unless given */
     uint64_t lock_pause_ms;     /* CLI_UNSET unless given */

@@ -9,7 +9,6 @@
 #include "client/reply_scan.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
-#include "utils/database.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -44,70 +43,6 @@ uint64_t now_ms(void)
 uint32_t login_database(const struct resp_login *l, const struct endpoint *e)
 {
     return l->database != UINT32_MAX ? l->database : e->database;
-}
-
-static bool parse_one(const char *text, size_t len, uint16_t default_port, struct endpoint *e)
-{
-    const char *scheme = memmem(text, len, "://", 3);
-    uint32_t database = 0;
-    if (scheme != NULL && (strncmp(text, "redis:", 6) == 0 || strncmp(text, "rediss:", 7) == 0)) {
-        len -= (size_t)(scheme + 3 - text);
-        text = scheme + 3;
-        const char *slash = memchr(text, '/', len);
-        size_t behind = slash != NULL ? len - (size_t)(slash + 1 - text) : 0;
-        if (behind > 0 && !database_number(slice_of(slash + 1, behind), &database)) {
-            return false;
-        }
-        len = slash != NULL ? (size_t)(slash - text) : len;
-    }
-    /* The last colon begins the port, unless it is part of an IPv6 address such as [::1] or fe80::1. */
-    const char *end_of_text = text + len, *colon = memrchr(text, ':', len);
-    bool in_address = colon != NULL && (text[len - 1] == ']' || (colon > text && colon - 1 == memmem(text, len, "::", 2)));
-    colon = colon == NULL || in_address ? end_of_text : colon;
-    if (colon == text) {
-        return false;
-    }
-    const char *host = text;
-    size_t host_len = (size_t)(colon - text);
-    if (host[0] == '[' && colon[-1] == ']') {
-        host++;
-        host_len -= 2;
-    }
-    char port[8] = {0}, *end;
-    size_t port_len = colon < end_of_text ? (size_t)(end_of_text - colon - 1) : 0;
-    if (host_len == 0 || host_len >= sizeof e->host || port_len >= sizeof port) {
-        return false;
-    }
-    memcpy(port, end_of_text - port_len, port_len);
-    unsigned long number = strtoul(port, &end, 10);
-    number = colon < end_of_text ? number : default_port;
-    if (*end != '\0' || number == 0 || number > 65535) {
-        return false;
-    }
-    memcpy(e->host, host, host_len);
-    e->host[host_len] = '\0';
-    e->port = (uint16_t)number;
-    e->database = (uint8_t)database;
-    e->own = e->separate_tls = false;
-    e->tls = NULL;
-    return true;
-}
-
-uint32_t endpoints_parse(const char *text, uint16_t default_port, struct endpoint *out, char *why, size_t why_size)
-{
-    uint32_t n = 0;
-    for (const char *p = text;; p++) {
-        size_t len = strcspn(p, ",");
-        if (n == ENDPOINTS_MAX || !parse_one(p, len, default_port, &out[n])) {
-            snprintf(why, why_size, "'%.*s' is not an address: it takes host[:port],host[:port],...", (int)(len < 100 ? len : 100), p);
-            return 0;
-        }
-        n++;
-        p += len;
-        if (*p == '\0') {
-            return n;
-        }
-    }
 }
 
 /* Returns true if the socket becomes ready for `what` before the deadline, and before the client is stopped. */

@@ -403,7 +403,7 @@ static enum synaxis_status configure_tls(struct synaxis *client, const char *nod
     }
     enum synaxis_status status = SYNAXIS_OK;
     if (o->tls || files.ca != NULL || files.cert != NULL || files.server_name != NULL ||
-        strstr(nodes, "rediss://") != NULL) {
+        strcasestr(nodes, "rediss://") != NULL) {
         struct buf error = {0};
         OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL); /* A survey may still run when the program exits. */
         client->tls = tls_context_new(TLS_ROLE_DIAL, &files, &error);

@@ -25,6 +25,7 @@ libsynaxis_files = client_files + library_call_files + files(
   '../tls/tls.c', '../tls/tls_chain.c', '../tls/tls_context.c', '../tls/tls_explain.c',
   '../utils/alloc.c', '../utils/assert.c', '../utils/buf.c', '../utils/database.c', '../utils/text/decimal.c',
   '../utils/text/decimal_short.c', '../utils/hash.c', '../utils/mutant.c', '../utils/number.c',
+  '../utils/settings/units.c', '../utils/text/url.c',
 )
 libsynaxis_deps = [ssl_dep, crypto_dep, m_dep, threads_dep]
 libsynaxis_objects = static_library('synaxis_objects', libsynaxis_files,

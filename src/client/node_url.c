@@ -1,22 +1,10 @@
-/* Separates the login from the addresses of a URL (node_url.h). */
+/* Reads lists of addresses and URLs (node_url.h). */
 #include "client/node_url.h"
 
-#include <ctype.h>
+#include "utils/database.h"
+
 #include <stdio.h>
 #include <stdlib.h>
-
-void percent_decode(struct buf *out, const char *from, const char *end)
-{
-    for (const char *p = from; p < end; p++) {
-        if (*p == '%' && end - p > 2 && isxdigit((unsigned char)p[1]) && isxdigit((unsigned char)p[2])) {
-            buf_put_u8(out, (uint8_t)strtoul((const char[]){p[1], p[2], '\0'}, NULL, 16));
-            p += 2;
-        } else {
-            buf_put_u8(out, (uint8_t)*p);
-        }
-    }
-    buf_put_u8(out, 0);
-}
 
 static void erase(char *text)
 {
@@ -27,13 +15,14 @@ static void erase(char *text)
 }
 
 /* Percent-decodes a part of a login into *out. Returns false if it has a NUL, or differs from an earlier value. */
-static bool decode(const char *from, const char *end, char **out)
+static bool decode(slice_t part, char **out)
 {
-    if (from >= end) {
+    if (part.len == 0) {
         return true;
     }
     struct buf decoded = {0};
-    percent_decode(&decoded, from, end);
+    percent_decode(part, false, &decoded); /* A % without two hexadecimal digits stands for itself. */
+    buf_put_u8(&decoded, 0);
     char *text = (char *)decoded.ptr;
     bool valid = strlen(text) + 1 == decoded.len && (*out == NULL || strcmp(*out, text) == 0);
     erase(*out);
@@ -41,49 +30,80 @@ static bool decode(const char *from, const char *end, char **out)
     return valid;
 }
 
-static size_t scheme_len(const char *text)
+bool url_login_add(struct url_login *login, const struct url *url)
 {
-    bool has_scheme = strstr(text, "redis://") == text || strstr(text, "rediss://") == text;
-    return has_scheme ? strcspn(text, "/") + 2 : 0;
+    return decode(url->user, &login->user) && decode(url->password, &login->password);
 }
 
-/* Appends the addresses without their logins. In "redis://n1,n2/3", each gets the scheme and the database. */
-static bool split(const char *text, struct buf *addresses, struct url_login *login)
+bool url_to_endpoint(const struct url *url, uint16_t default_port, struct endpoint *out)
 {
-    const char *last = strrchr(text, ',');
-    const char *database = last != NULL && scheme_len(text) > 0 && scheme_len(last + 1) == 0 ? strchr(last, '/') : NULL;
-    for (const char *end = text; *end != '\0'; text = end + 1) {
-        end = strchrnul(text, ',');
-        const char *host = text + scheme_len(text), *at = memrchr(host, '@', (size_t)(end - host));
-        if (at != NULL) {
-            const char *colon = memchr(host, ':', (size_t)(at - host));
-            colon = colon != NULL ? colon : at;
-            if (host == text || !decode(host, colon, &login->user) || !decode(colon + 1, at, &login->password)) {
-                return false;
-            }
-            host = at + 1;
-        }
-        buf_append_slice(addresses, database != NULL ? SLICE_LIT("redis://") : slice_of(text, scheme_len(text)));
-        buf_printf(addresses, "%.*s%s%.1s", (int)(end - host), host,
-                   database != NULL && memchr(host, '/', (size_t)(end - host)) == NULL ? database : "", end);
+    *out = (struct endpoint){.port = url->port != 0 ? url->port : default_port};
+    snprintf(out->host, sizeof out->host, "%.*s", (int)url->host.len, (const char *)url->host.ptr);
+    return url->scheme != URL_UNIX && url->host.len < sizeof out->host && out->port != 0;
+}
+
+/* Returns the database that applies to all nodes of a list such as "redis://n1,n2/3", or SLICE_NONE. */
+static slice_t shared_database(const char *text)
+{
+    const char *comma = strrchr(text, ',');
+    struct url first, last;
+    bool is_shared = comma != NULL && url_split(slice_of(text, strcspn(text, ",")), &first) &&
+                     url_split(slice_str(comma + 1), &last) && first.scheme != URL_NO_SCHEME &&
+                     last.scheme == URL_NO_SCHEME;
+    return is_shared ? last.database : SLICE_NONE;
+}
+
+static bool parse_node(slice_t text, uint16_t default_port, slice_t shared, struct url_login *login,
+                       struct endpoint *out)
+{
+    struct url url;
+    if (!url_split(text, &url) || !url_to_endpoint(&url, default_port, out)) {
+        return false;
     }
-    return true;
+    bool has_scheme = url.scheme != URL_NO_SCHEME;
+    if (url.user.ptr != NULL && (!has_scheme || login == NULL || !url_login_add(login, &url))) {
+        return false;
+    }
+    slice_t digits = url.database.ptr != NULL ? url.database : shared;
+    uint32_t database = 0;
+    bool valid = digits.len == 0 || database_number(digits, &database);
+    out->database = (uint8_t)database;
+    return valid && (has_scheme || shared.ptr != NULL || url.database.ptr == NULL);
+}
+
+static void explain(const char *text, slice_t node, char *why, size_t why_size)
+{
+    if (strchr(text, '@') != NULL || strstr(text, "://:") != NULL) {
+        snprintf(why, why_size,
+                 "the addresses must have the form redis://[user]:password@host[:port],...[/database], with one "
+                 "percent-encoded login");
+    } else {
+        snprintf(why, why_size, "'%.*s' is not an address: it takes host[:port],host[:port],...",
+                 (int)(node.len < 100 ? node.len : 100), (const char *)node.ptr);
+    }
 }
 
 uint32_t node_url_parse(const char *text, uint16_t default_port, struct endpoint *out, struct url_login *login,
                         char *why, size_t why_size)
 {
-    struct buf addresses = {0};
-    bool valid = split(text, &addresses, login);
-    buf_append(&addresses, "", 1);
-    uint32_t n = valid ? endpoints_parse((const char *)addresses.ptr, default_port, out, why, why_size) : 0;
-    buf_fini(&addresses);
-    if (n == 0 && (strchr(text, '@') != NULL || strstr(text, "://:") != NULL)) {
-        snprintf(why, why_size,
-                 "the addresses must have the form redis://[user]:password@host[:port],...[/database], with one "
-                 "percent-encoded login");
+    slice_t shared = shared_database(text);
+    uint32_t n = 0;
+    for (const char *at = text;; at++) {
+        slice_t node = slice_of(at, strcspn(at, ","));
+        if (n == ENDPOINTS_MAX || !parse_node(node, default_port, shared, login, &out[n++])) {
+            explain(text, node, why, why_size);
+            return 0;
+        }
+        at += node.len;
+        if (*at == '\0') {
+            return n;
+        }
     }
-    return n;
+}
+
+uint32_t endpoints_parse(const char *text, uint16_t default_port, struct endpoint *out, char *why, size_t why_size)
+{
+    return node_url_parse(text, default_port, out, NULL, why, why_size);
 }
 
 void url_login_fini(struct url_login *login)

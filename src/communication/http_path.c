@@ -3,24 +3,7 @@
 #include "communication/http_path.h"
 
 #include "utils/text/text.h"
-
-static bool decode(slice_t s, bool plus_is_space, struct buf *out)
-{
-    for (size_t i = 0; i < s.len; i++) {
-        uint8_t c = s.ptr[i];
-        if (c == '%') {
-            if (s.len - i < 3 || hex_digit(s.ptr[i + 1]) < 0 || hex_digit(s.ptr[i + 2]) < 0) {
-                return false;
-            }
-            c = (uint8_t)(hex_digit(s.ptr[i + 1]) * 16 + hex_digit(s.ptr[i + 2]));
-            i += 2;
-        } else if (c == '+' && plus_is_space) {
-            c = ' ';
-        }
-        buf_put_u8(out, c);
-    }
-    return true;
-}
+#include "utils/text/url.h"
 
 bool utf8_valid(slice_t s)
 {
@@ -54,9 +37,9 @@ static const char *decode_params(slice_t query, struct buf *text, struct http_re
         size_t name = eq != NULL ? (size_t)(eq - pair.ptr) : pair.len;
         slice_t value = eq != NULL ? slice_of(eq + 1, pair.len - name - 1) : SLICE_NONE;
         size_t *e = &ends[r->n_params * 2 + 1];
-        bool ok = decode(slice_of(pair.ptr, name), true, text);
+        bool ok = percent_decode(slice_of(pair.ptr, name), true, text);
         e[0] = text->len;
-        ok = ok && decode(value, true, text);
+        ok = ok && percent_decode(value, true, text);
         e[1] = text->len;
         if (!ok || !utf8_valid(slice_of(text->ptr + e[-1], e[0] - e[-1]))) {
             return "the query is not percent-encoded UTF-8";
@@ -106,7 +89,7 @@ const char *http_target(slice_t target, struct buf *text, struct http_request *r
     if (memchr(target.ptr, '#', target.len) != NULL) {
         return "a fragment does not belong into a request";
     }
-    if (!decode(path, false, text) || !utf8_valid(buf_slice(text))) {
+    if (!percent_decode(path, false, text) || !utf8_valid(buf_slice(text))) {
         return "the path is not percent-encoded UTF-8";
     }
     size_t path_len = text->len;

@@ -1,6 +1,8 @@
 /* Writing HTTP/1.1 responses; see http.h. */
 #include "communication/http.h"
 
+#include "utils/text/utc_time.h"
+
 static const struct {
     int status;
     const char *text;
@@ -40,17 +42,14 @@ const char *http_status_text(int status)
     return "Unknown";
 }
 
-/* IMF-fixdate (RFC 9110 section 5.6.7); civil date from days after Hinnant, "chrono-compatible low-level date algorithms". */
+/* Appends the Date header, as an IMF-fixdate (RFC 9110 section 5.6.7). */
 static void put_date(struct buf *out, uint64_t wall_ms)
 {
-    static const char days[][4] = {"Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"};
+    static const char days[][4] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
     static const char months[][4] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
-    uint64_t s = wall_ms / 1000, day = s / 86400, z = day + 719468, era = z / 146097, doe = z % 146097;
-    uint64_t yoe = (doe - doe / 1460 + doe / 36524 - doe / 146096) / 365, doy = doe - (365 * yoe + yoe / 4 - yoe / 100);
-    uint64_t mp = (5 * doy + 2) / 153, d = doy - (153 * mp + 2) / 5 + 1, m = mp < 10 ? mp + 3 : mp - 9;
-    uint64_t y = yoe + era * 400 + (m <= 2);
-    buf_printf(out, "Date: %s, %02u %s %04u %02u:%02u:%02u GMT\r\n", days[day % 7], (unsigned)d, months[m - 1], (unsigned)y,
-               (unsigned)(s / 3600 % 24), (unsigned)(s / 60 % 60), (unsigned)(s % 60));
+    struct tm t = utc_time(wall_ms);
+    buf_printf(out, "Date: %s, %02d %s %d %02d:%02d:%02d GMT\r\n", days[t.tm_wday], t.tm_mday, months[t.tm_mon], t.tm_year + 1900, t.tm_hour,
+               t.tm_min, t.tm_sec);
 }
 
 void http_response_begin(struct buf *out, int status, const char *content_type, uint64_t wall_ms)

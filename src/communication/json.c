@@ -2,13 +2,16 @@
 #include "communication/json.h"
 
 #include "communication/http_path.h"
+#include "utils/assert.h"
 #include "utils/limits.h"
 #include "utils/log.h"
 #include "utils/mutant.h"
 #include "utils/settings/units.h"
 
 #include <jansson.h>
+#include <limits.h>
 #include <math.h>
+#include <openssl/evp.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -203,13 +206,9 @@ bool json_id(struct json_in *in, const char *name, bool need, uint64_t *out)
 
 void json_put_base64(struct buf *out, slice_t s)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    for (size_t i = 0; i < s.len; i += 3) {
-        size_t left = s.len - i;
-        uint32_t v = (uint32_t)s.ptr[i] << 16 | (left > 1 ? (uint32_t)s.ptr[i + 1] << 8 : 0) | (left > 2 ? s.ptr[i + 2] : 0u);
-        char four[4] = {digits[v >> 18], digits[v >> 12 & 63], left > 1 ? digits[v >> 6 & 63] : '=', left > 2 ? digits[v & 63] : '='};
-        buf_append(out, four, sizeof four);
-    }
+    syn_assert(s.len <= INT_MAX / 4 * 3);
+    uint8_t *text = buf_reserve(out, (s.len + 2) / 3 * 4 + 1); /* OpenSSL adds a NUL. */
+    out->len += (size_t)EVP_EncodeBlock(text, s.ptr, (int)s.len);
 }
 
 void json_put_string(struct buf *out, slice_t s)

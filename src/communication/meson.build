@@ -21,6 +21,6 @@ communication_files = files('archive_codec.c', 'backup_codec.c', 'frame_mac.c', 
         'resp_write.c', 'secret_compare.c', 'busy_frame.c', 'compressed_record.c')
 communication_lib = static_library('communication',
   communication_files,
-  include_directories : src_inc, dependencies : [mpack_dep, sodium_dep, jansson_dep, llhttp_dep, zstd_dep])
+  include_directories : src_inc, dependencies : [crypto_dep, mpack_dep, sodium_dep, jansson_dep, llhttp_dep, zstd_dep])
 communication_dep = declare_dependency(link_with : communication_lib, include_directories : src_inc,
   dependencies : [utils_dep, m_dep, mpack_dep, sodium_dep, jansson_dep, zstd_dep])

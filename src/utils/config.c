@@ -37,31 +37,14 @@ static void warn_of_unseen(struct loading *l, enum setting s, slice_t secret, co
     }
 }
 
-/* Up to version 0.4.0 NUM_PARTITIONS took 4096, and topics did not: a node that has it starts, with what a topic can have. */
-static bool bound_partitions(struct loading *l, enum setting s, slice_t *value, char text[static 24], const char *where, struct setting_value *parsed)
-{
-    struct setting_info wider = setting_table[s];
-    wider.max = 4096;
-    if (s != SETTING_NUM_PARTITIONS || !setting_parse(&wider, *value, parsed)) {
-        return false;
-    }
-    buf_printf(&l->c->warnings, "NUM_PARTITIONS=%llu (%s) is more than a topic can have; %u are used\n", (unsigned long long)parsed->number, where,
-               LIMIT_PARTITIONS);
-    parsed->number = LIMIT_PARTITIONS;
-    snprintf(text, 24, "%u", LIMIT_PARTITIONS);
-    *value = slice_str(text);
-    return true;
-}
-
 static bool set_text(struct loading *l, enum setting s, slice_t value, enum setting_source source, const char *where)
 {
     const struct setting_info *info = &setting_table[s];
     struct setting_value *v = &l->c->values[s], parsed = {0};
-    char bounded[24];
     if (value.len == 0) {
         return true;
     }
-    if (!setting_parse(info, value, &parsed) && !bound_partitions(l, s, &value, bounded, where, &parsed)) {
+    if (!setting_parse(info, value, &parsed)) {
         buf_printf(l->error, "%s=", info->name);
         log_escape_text(l->error, shown(info, value));
         buf_printf(l->error, " (%s): it takes ", where);
@@ -232,6 +215,9 @@ static bool set_flag(struct loading *l, slice_t name, const char *value)
     }
     if (setting_find_file(name, &s)) {
         return config_set_from_file(l, s, slice_str(value), FROM_FLAG, "flag");
+    }
+    if (config_is_removed(name) && value[0] != '\0') {
+        return config_check_removed(l, name, slice_str(value), FROM_FLAG, "flag");
     }
     return config_refuse_name(l, name, "--", "flag");
 }

@@ -42,25 +42,16 @@ static bool check_heartbeats(struct config *c, struct buf *error)
 
 static bool check_size(struct config *c, struct buf *error)
 {
-    uint64_t rf = number(c, SETTING_REPLICATION_FACTOR), min_quorum = number(c, SETTING_MIN_QUORUM);
+    uint64_t rf = number(c, SETTING_REPLICATION_FACTOR);
     if (c->is_gateway) {
         return true;
     }
     if (number(c, SETTING_CONSENSUS_TYPE) == 1) {
         return config_check_pbft(c, error);
     }
-    if (rf > c->n_members) {
-        if (config_is_set(c, SETTING_REPLICATION_FACTOR)) {
-            buf_printf(&c->warnings, "REPLICATION_FACTOR=%llu is more than the %u nodes of CLUSTER_NODES; %u are used\n",
-                       (unsigned long long)rf, c->n_members, c->n_members);
-        }
-        rf = c->n_members; /* for now: the cluster may grow */
-    }
-    if (min_quorum > rf / 2 + 1) {
-        buf_printf(error, "MIN_QUORUM=%llu is more than the majority, %llu, of %llu replicas", (unsigned long long)min_quorum,
-                   (unsigned long long)(rf / 2 + 1), (unsigned long long)rf);
-        config_suggest_number(c, SETTING_MIN_QUORUM, rf / 2 + 1, error);
-        return false;
+    if (rf > c->n_members && config_is_set(c, SETTING_REPLICATION_FACTOR)) {
+        buf_printf(&c->warnings, "REPLICATION_FACTOR=%llu is more than the %u nodes of CLUSTER_NODES; %u are used\n",
+                   (unsigned long long)rf, c->n_members, c->n_members);
     }
     if (c->n_members % 2 == 0) {
         buf_printf(&c->warnings, "CLUSTER_NODES has %u nodes: an even number survives no more failures than %u\n", c->n_members,
@@ -265,7 +256,7 @@ static const struct check {
 } CHECKS[] = {
     {check_elections, {SETTING_ELECTION_TIMEOUT_MIN, SETTING_ELECTION_TIMEOUT_MAX, -1}},
     {check_heartbeats, {SETTING_ELECTION_TIMEOUT_MIN, SETTING_HEARTBEAT_INTERVAL, -1}},
-    {check_size, {SETTING_CLUSTER_NODES, SETTING_CONSENSUS_TYPE, SETTING_REPLICATION_FACTOR, SETTING_MIN_QUORUM, SETTING_GROUPS, SETTING_CACHE_WRITE_POLICY,
+    {check_size, {SETTING_CLUSTER_NODES, SETTING_CONSENSUS_TYPE, SETTING_REPLICATION_FACTOR, SETTING_GROUPS, SETTING_CACHE_WRITE_POLICY,
                   SETTING_PEER_KEYS, -1}},
     {check_ports, {SETTING_CLUSTER_NODES, SETTING_NODE_ID, SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, SETTING_PROBE_PORT, SETTING_SENTINEL_PORT, -1}},
     {check_exposure, {SETTING_NODE_HOST, SETTING_REQUIREPASS, SETTING_PEER_SECRET, SETTING_PEER_KEYS, SETTING_ACL_FILE, SETTING_TLS_AUTH_CLIENTS, SETTING_TLS_PLAIN, -1}},

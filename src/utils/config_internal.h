@@ -42,12 +42,15 @@ bool config_same_name(slice_t a, const char *name);
 bool setting_find(slice_t name, enum setting *out);
 /* A secret's NAME_FILE; no other setting has one. */
 bool setting_find_file(slice_t name, enum setting *out);
-/* Edit distance (Levenshtein) in either case, with dashes as underscores; b in capital letters, at most 63. */
-uint32_t config_distance(slice_t a, const char *b);
 /* What name was meant to be, by edit distance. True: so near that it was surely meant. */
 bool setting_nearest(slice_t name, enum setting *out);
 /* Writes that there is no such setting, and which is the nearest; false. */
 bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, const char *where);
+
+/* config_removed.c. Returns true if `name` was a setting of an earlier release. */
+bool config_is_removed(slice_t name);
+/* Returns false, with an error that says to delete it, if such a setting with this value must prevent start-up. */
+bool config_check_removed(struct loading *l, slice_t name, slice_t value, enum setting_source source, const char *where);
 
 /* config.c. One value from one source; `where` ends the sentence of a refusal. An empty one counts as not set. */
 bool config_set(struct loading *l, enum setting s, slice_t value, enum setting_source source, const char *where);

@@ -85,15 +85,8 @@
       "The interval between a leader's heartbeats. It must be less than ELECTION_TIMEOUT_MIN.")                        \
     X(REQUEST_TIMEOUT, MS, "3000", 10, 600000, "",                                                                     \
       "How long a request waits for a leader before it fails with LOADING, NOQUORUM or NOREPLICAS.")                   \
-    X(STRICT_REDIS, CHOICE, "yes", 0, 0, "yes",                                                                        \
-      "This setting has no effect, because Redis' commands always fail in the ways that Redis' drivers expect.")       \
-    X(MAX_RETRIES, NUMBER, "3", 0, 100, "",                                                                            \
-      "This setting is accepted but has no effect. A node retries a request until REQUEST_TIMEOUT has passed.")        \
     X(REPLICATION_FACTOR, NUMBER, "3", 1, 15, "",                                                                      \
       "The number of replicas of each Raft group. A cluster with fewer nodes has one replica on each.")                \
-    X(MIN_QUORUM, NUMBER, "0", 0, 15, "",                                                                              \
-      "The node refuses to start if a majority of REPLICATION_FACTOR replicas is smaller than this. 0 turns the "      \
-      "check off. It does not change the size of a quorum.")                                                           \
     X(GROUPS, NUMBER, "0", 0, 1024, "",                                                                                \
       "The number of Raft groups, fixed when the cluster is created. 0 means two for each node.")                      \
     X(KEYSPACE, CHOICE, "single", 0, 0, "single|sharded",                                                              \

@@ -69,13 +69,12 @@ static slice_t without_alias(slice_t s, const char *choice)
     return s;
 }
 
-/* What a choice has behind a space is for readers: "redis (later)". */
 static bool parse_choice(const char *choices, slice_t s, uint64_t *place)
 {
-    slice_t rest = slice_str(choices), item, name;
-    for (*place = 0; config_next(&rest, '|', &item); (*place)++) {
+    slice_t rest = slice_str(choices), name;
+    for (*place = 0; config_next(&rest, '|', &name); (*place)++) {
         char word[32] = "";
-        syn_assert(config_next(&item, ' ', &name) && name.len < sizeof word);
+        syn_assert(name.len < sizeof word);
         memcpy(word, name.ptr, name.len);
         if (same_word(without_alias(s, word), word)) {
             return true;
@@ -86,10 +85,10 @@ static bool parse_choice(const char *choices, slice_t s, uint64_t *place)
 
 slice_t setting_choice(const struct setting_info *s, uint64_t place)
 {
-    slice_t rest = slice_str(s->choices), item, name = SLICE_NONE;
+    slice_t rest = slice_str(s->choices), name = SLICE_NONE;
     uint64_t i = 0;
-    for (; i <= place && config_next(&rest, '|', &item); i++) {
-        config_next(&item, ' ', &name);
+    while (i <= place && config_next(&rest, '|', &name)) {
+        i++;
     }
     return i > place ? name : SLICE_NONE;
 }

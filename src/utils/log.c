@@ -5,6 +5,7 @@
 
 #include "utils/limits.h"
 #include "utils/text/text.h"
+#include "utils/text/utc_time.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -22,24 +23,11 @@ const char *log_level_name(enum log_level level)
     return level_names[level];
 }
 
-/* Days since 1970-01-01 to a date of the Gregorian calendar (Hinnant, "chrono-compatible low-level date algorithms"). */
-static void civil_from_days(uint64_t days, uint64_t *year, unsigned *month, unsigned *day)
-{
-    uint64_t z = days + 719468, era = z / 146097, doe = z % 146097;
-    uint64_t yoe = (doe - doe / 1460 + doe / 36524 - doe / 146096) / 365;
-    uint64_t doy = doe - (365 * yoe + yoe / 4 - yoe / 100), mp = (5 * doy + 2) / 153;
-    *day = (unsigned)(doy - (153 * mp + 2) / 5 + 1);
-    *month = (unsigned)(mp < 10 ? mp + 3 : mp - 9);
-    *year = yoe + era * 400 + (*month <= 2);
-}
-
 void log_time(struct buf *out, uint64_t wall_ms)
 {
-    uint64_t seconds = wall_ms / 1000, year;
-    unsigned month, day, in_day = (unsigned)(seconds % 86400);
-    civil_from_days(seconds / 86400, &year, &month, &day);
-    buf_printf(out, "%04llu-%02u-%02uT%02u:%02u:%02u.%03uZ", (unsigned long long)year, month, day, in_day / 3600,
-               in_day / 60 % 60, in_day % 60, (unsigned)(wall_ms % 1000));
+    struct tm t = utc_time(wall_ms);
+    buf_printf(out, "%d-%02d-%02dT%02d:%02d:%02d.%03uZ", t.tm_year + 1900, t.tm_mon + 1, t.tm_mday, t.tm_hour, t.tm_min,
+               t.tm_sec, (unsigned)(wall_ms % 1000));
 }
 
 void log_escape_text(struct buf *out, slice_t s)

@@ -181,6 +181,14 @@ static void every_duration_refuses_a_capital_m(void **state)
     }
 }
 
+static void a_removed_option_says_to_delete_it(void **state)
+{
+    (void)state;
+    struct cli c;
+    assert_false(parse(&c, "restore", 2, (char *[]){"file", "--wait-for-replicas"}));
+    assert_non_null(strstr(said, "always waits for its replicas: delete it"));
+}
+
 /* Each row has an ambiguous value, and one of the ways to write it that the refusal names. */
 static void an_ambiguous_value_is_refused_with_the_way_to_write_it(void **state)
 {
@@ -309,6 +317,7 @@ int main(void)
         cmocka_unit_test(durations),
         cmocka_unit_test(no_option_drops_a_value_silently),
         cmocka_unit_test(every_duration_refuses_a_capital_m),
+        cmocka_unit_test(a_removed_option_says_to_delete_it),
         cmocka_unit_test(an_ambiguous_value_is_refused_with_the_way_to_write_it),
         cmocka_unit_test(nearest_words),
         cmocka_unit_test(addresses),

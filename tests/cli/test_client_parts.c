@@ -49,6 +49,19 @@ static void a_wrong_url_is_refused_without_showing_its_password(void **state)
     }
 }
 
+static void only_a_url_of_a_tcp_server_has_a_login_or_a_database(void **state)
+{
+    (void)state;
+    const char *lists[] = {"n1/3", "n1,n2/3", "redis://n1,n2/3,n3", "redis://n1/16", "ann:secret@n1", "unix:///run/r"};
+    for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
+        struct endpoint e[ENDPOINTS_MAX];
+        struct url_login login = {0};
+        char why[300];
+        assert_int_equal(node_url_parse(lists[i], 1, e, &login, why, sizeof why), 0);
+        url_login_fini(&login);
+    }
+}
+
 static void a_scan_agrees_with_the_parser_after_every_byte(void **state)
 {
     (void)state;
@@ -156,6 +169,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_login_and_a_database_apply_to_all_nodes),
         cmocka_unit_test(a_wrong_url_is_refused_without_showing_its_password),
+        cmocka_unit_test(only_a_url_of_a_tcp_server_has_a_login_or_a_database),
         cmocka_unit_test(a_scan_agrees_with_the_parser_after_every_byte),
         cmocka_unit_test(a_scan_does_not_reread_an_incomplete_reply),
         cmocka_unit_test(offsets_are_those_of_the_c_library),

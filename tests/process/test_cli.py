@@ -5,7 +5,7 @@ import re
 import signal
 import subprocess
 
-from harness import BINARY, BY_TLS, CALM, SLOW, Cluster, acquire, wait_for, wait_raised
+from harness import BINARY, BY_TLS, CALM, SLOW, Cluster, acquire, needs_namespaces, wait_for, wait_raised
 from resp import as_map
 from test_cache_coherence import LONG
 
@@ -90,6 +90,22 @@ def test_the_command_line_beside_an_installed_server():
         os.remove(password)
         assert 'NOAUTH' in ask('status', **container).stderr
         assert 'NOAUTH' in ask('status').stderr, 'the rest of the file counts'
+
+
+def test_node_host_does_not_select_a_node():
+    needs_namespaces('the command needs an /etc of its own')
+    with Cluster(1) as cluster:
+        os.makedirs(f'{cluster.base}/etc/synaxis')
+        with open(f'{cluster.base}/etc/synaxis/synaxis.conf', 'w', encoding='utf-8') as stream:
+            stream.write(f'RESP_PORT={cluster.nodes[0].resp}\n')
+
+        def status(host):
+            installed = ['unshare', '--mount', 'sh', '-c', 'mount --bind "$0" /etc && exec "$@"', f'{cluster.base}/etc']
+            return subprocess.run([*installed, BINARY, 'cache', 'stats'], capture_output=True, text=True, timeout=30 * SLOW, check=False,
+                                  env={'PATH': os.environ['PATH'], 'NODE_HOST': host})
+        refused = status('127.0.0.2')
+        assert refused.returncode == 2 and 'NODE_HOST does not select a node' in refused.stderr, refused
+        assert status('127.0.0.1').returncode == status('0.0.0.0').returncode == 0
 
 
 def test_lock_acquire_list_graph_release():

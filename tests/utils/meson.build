@@ -1,5 +1,5 @@
 # One program per file of src/utils.
-foreach t : ['balance', 'base', 'config', 'config_memory', 'config_syntax', 'containers', 'database', 'decimal_short', 'errors', 'hash_ring', 'hist', 'list_aliasing', 'log', 'map', 'metrics', 'mutant', 'name_index', 'shard_map', 'slab', 'text', 'timer_wheel', 'zones']
+foreach t : ['balance', 'base', 'config', 'config_memory', 'config_syntax', 'containers', 'database', 'decimal_short', 'errors', 'hash_ring', 'hist', 'list_aliasing', 'log', 'map', 'metrics', 'mutant', 'name_index', 'shard_map', 'slab', 'text', 'timer_wheel', 'url', 'zones']
   test(t, executable('utils_test_' + t, 'test_' + t + '.c', dependencies : [utils_dep, cmocka_dep]), suite : 'utils')
 endforeach
 

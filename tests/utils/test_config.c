@@ -314,7 +314,6 @@ static void settings_must_agree(void **state)
     refuses("| HEARTBEAT_INTERVAL=150", "HEARTBEAT_INTERVAL=150~ELECTION_TIMEOUT_MIN=150");
     refuses("| ELECTION_TIMEOUT_MIN=400", "ELECTION_TIMEOUT_MIN=400~ELECTION_TIMEOUT_MAX=300");
     refuses("| RESP_PORT=8000", "RESP_PORT~NODE_PORT~8000");
-    refuses("| MIN_QUORUM=3 NODE_ID=n1 " THREE, "MIN_QUORUM=3~majority");
     refuses("| STATE_STORE=redis", "REDIS_URL");
     accepts("| STATE_STORE=redis REDIS_URL=redis://localhost:6379");
     refuses("| SYNAXIS_REDIS_URL=redis://localhost:6379", "ambiguous without STATE_STORE");
@@ -338,10 +337,9 @@ static void pbft_asks_more_of_the_others(void **state)
     assert_int_equal(config_number(&c, SETTING_GROUPS), 1);
     assert_int_equal(config_number(&c, SETTING_REPLICATION_FACTOR), 4);
     assert_int_equal(config_number(&c, SETTING_CLOCK_SLACK), 1000);
-    accepts(PBFT FOUR ",e:1,f:1,g:1 GROUPS=1 REPLICATION_FACTOR=7 MIN_QUORUM=5");
+    accepts(PBFT FOUR ",e:1,f:1,g:1 GROUPS=1 REPLICATION_FACTOR=7");
     refuses(PBFT FOUR " GROUPS=8", "GROUPS=8~one group");
     refuses(PBFT FOUR " REPLICATION_FACTOR=3", "REPLICATION_FACTOR=3~all 4 nodes");
-    refuses(PBFT FOUR " MIN_QUORUM=4", "MIN_QUORUM=4~3, of 4");
     refuses(PBFT FOUR " CACHE_WRITE_POLICY=back", "CACHE_WRITE_POLICY=back~pbft");
     refuses("| NODE_ID=n1 CONSENSUS_TYPE=pbft " FOUR, "PEER_KEYS~synaxis keygen n1 n2 n3 n4");
 }
@@ -373,10 +371,7 @@ static void what_is_odd_but_works_is_a_warning(void **state)
     (void)state;
     accepts("--num-partitions=1024");
     assert_false(warns("NUM_PARTITIONS"));
-    accepts("--num-partitions=4096"); /* as released */
-    assert_true(warns("NUM_PARTITIONS=4096") && config_number(&c, SETTING_NUM_PARTITIONS) == 1024);
-    assert_string_equal(config_text(&c, SETTING_NUM_PARTITIONS), "1024");
-    refuses("--num-partitions=4097", "NUM_PARTITIONS~a number from 1 to 1024");
+    refuses("--num-partitions=1025", "NUM_PARTITIONS~a number from 1 to 1024");
     accepts("| NODE_ID=n1 CLUSTER_NODES=a:7380,b:1");
     assert_true(warns("even number"));
     accepts("| NODE_ID=n1 REPLICATION_FACTOR=5 " THREE);

@@ -214,16 +214,15 @@ static void all_faults_are_named_with_their_corrections(void **state)
         {"| LOG_LEVEL=wrn CONSENSUS_TYPE=rfat LOCK_TTL=2,5s CACHE_SIZE=1,5gb", 4},
         {"| SYNAXIS_LOG_LEVEL=inof LOG_LEVEL=info", 1},
         {"| NODE_ID=a/b", 1},
-        {"| HEARTBEAT_INTERVAL=900 ELECTION_TIMEOUT_MIN=600 RESP_PORT=8000 MIN_QUORUM=3", 4},
+        {"| HEARTBEAT_INTERVAL=900 ELECTION_TIMEOUT_MIN=600 RESP_PORT=8000", 3},
         {"| ELECTION_TIMEOUT_MIN=400 METRICS_PORT=7379 NODE_PORT=7380", 3},
         {"| NODE_HOST=0.0.0.0 REQUEST_TIMEOUT=1,5", 2},
         {"| NODE_ID=n9 CLUSTER_NODES=n1@a:1,n2@b:1,n3@c:1 ACK_TIMEOUT=0,5m", 2},
         {"| NODE_ID=n1 CLUSTER_NODES=n1@a,n2@b,n3@c SECCOMP=of_f", 2},
         {"| NODE_ID=n1 CLUSTER_NODES=n1@a:1,b:1,n3@c:1,", 1},
         {"| NODE_ID=n1 CLUSTER_NODES=http://a:1,http://b:99999,http://c:1", 1},
-        {"| NODE_ID=n1 CONSENSUS_TYPE=pbft PEER_KEYS=k GROUPS=8 CACHE_WRITE_POLICY=back MIN_QUORUM=4 "
-         "CLUSTER_NODES=a:1,b:1,c:1,d:1",
-         3},
+        {"| NODE_ID=n1 CONSENSUS_TYPE=pbft PEER_KEYS=k GROUPS=8 CACHE_WRITE_POLICY=back CLUSTER_NODES=a:1,b:1,c:1,d:1",
+         2},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char corrected[8192];
@@ -375,9 +374,6 @@ static void no_setting_drops_a_value_silently(void **state)
     const struct fake_file files[] = {
         {"0", "hunter-0123456789-0123456789-0123456789", 0}, {"1", "hunter-9876543210-9876543210-9876543210", 0}, {0}};
     for (int i = 0; i < SETTING_COUNT; i++) {
-        if (i == SETTING_STRICT_REDIS) {
-            continue; /* It has only one value. */
-        }
         struct buf flags = {0};
         append_flag(&flags, &setting_table[i], 0);
         append_flag(&flags, &setting_table[i], 1);
@@ -387,6 +383,30 @@ static void no_setting_drops_a_value_silently(void **state)
         }
         buf_fini(&flags);
     }
+}
+
+static void a_removed_setting_is_refused_from_every_source(void **state)
+{
+    (void)state;
+    refuses("| SYNAXIS_MAX_RETRIES=3", "SYNAXIS_MAX_RETRIES (environment) is no longer a setting~: delete it");
+    refuses("| MIN_QUORUM=2", "MIN_QUORUM (environment) is no longer a setting~: delete it");
+    refuses("| STRICT_REDIS=no", "STRICT_REDIS (environment) is no longer a setting~: delete it");
+    refuses("--max-retries 3", "MAX_RETRIES (flag) is no longer a setting~: delete it");
+    const char *lines[] = {"MAX_RETRIES=3", "export SYNAXIS_MIN_QUORUM=2", "STRICT_REDIS=\"no\" # yes"};
+    for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
+        assert_false(load("--config f", (const struct fake_file[]){{"f", lines[i], 0}, {0}}));
+        assert_true(has_error("(file, line 1) is no longer a setting") && has_error(": delete it"));
+    }
+}
+
+static void a_removed_setting_does_not_stop_the_deployments_of_0_10(void **state)
+{
+    (void)state;
+    accepts("| MAX_RETRIES=3 SYNAXIS_MAX_RETRIES= SYNAXIS_MIN_QUORUM=");
+    assert_int_equal(c.warnings.len, 0);
+    accepts("| SYNAXIS_STRICT_REDIS=yes");
+    assert_non_null(memmem(c.warnings.ptr, c.warnings.len, ": delete it\n", strlen(": delete it\n")));
+    assert_true(load("--config f", (const struct fake_file[]){{"f", "STRICT_REDIS='True' # for PHP", 0}, {0}}));
 }
 
 static void only_a_conflict_within_one_source_is_refused(void **state)
@@ -444,6 +464,8 @@ int main(void)
         cmocka_unit_test(likely_mistakes_are_not_accepted_silently),
         cmocka_unit_test(the_log_has_units),
         cmocka_unit_test(no_setting_drops_a_value_silently),
+        cmocka_unit_test(a_removed_setting_is_refused_from_every_source),
+        cmocka_unit_test(a_removed_setting_does_not_stop_the_deployments_of_0_10),
         cmocka_unit_test(only_a_conflict_within_one_source_is_refused),
         cmocka_unit_test(only_the_lines_of_init_can_be_overridden),
         cmocka_unit_test(every_duration_refuses_a_capital_m),

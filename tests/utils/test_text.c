@@ -114,6 +114,16 @@ static void numbers_have_units(void **state)
     assert_true(units_bytes(SLICE_LIT("64k"), &v) && v == 64 << 10);
 }
 
+static void the_edit_distance_ignores_case_and_dashes(void **state)
+{
+    (void)state;
+    assert_int_equal(text_distance(SLICE_LIT("kitten"), SLICE_LIT("sitting")), 3);
+    assert_int_equal(text_distance(SLICE_LIT("resp-port"), SLICE_LIT("RESP_PORT")), 0);
+    assert_int_equal(text_distance(SLICE_LIT("MAX_AEG"), SLICE_LIT("max-age")), 2);
+    assert_int_equal(text_distance(SLICE_NONE, SLICE_LIT("json")), 4);
+    assert_int_equal(text_distance(SLICE_LIT("json"), SLICE_NONE), 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -121,6 +131,7 @@ int main(void)
         cmocka_unit_test(every_character_is_written_and_read),
         cmocka_unit_test(some_characters_are_not_seen),
         cmocka_unit_test(numbers_have_units),
+        cmocka_unit_test(the_edit_distance_ignores_case_and_dashes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -33,9 +33,9 @@ void cli_warn_of_tls_refusal(const char *why)
 int cli_tls(struct cli *c, const char *nodes, bool skip_verify)
 {
     const struct cli_options *o = &c->opt;
-    bool by_url = strstr(nodes, "rediss://") != NULL,
+    bool by_url = strcasestr(nodes, "rediss://") != NULL,
          requested = o->tls || o->cacert != NULL || o->cert != NULL || o->tls_server_name != NULL || by_url;
-    bool plain = !requested && strstr(nodes, "redis://") != NULL;
+    bool plain = !requested && strcasestr(nodes, "redis://") != NULL;
     if (plain || (!requested && !is_configured_locally())) {
         return channel_configure_tls(NULL, NULL) ? CLI_OK : CLI_USAGE;
     }

@@ -32,7 +32,7 @@ static bool are_nodes(const struct machines *list, const char *nodes)
     char why[300];
     uint32_t n = node_url_parse(nodes, INIT_RESP_PORT, endpoints, &login, why, sizeof why);
     url_login_fini(&login);
-    bool all = n > 0 && strstr(nodes, "redis://") == NULL; /* That scheme would send the password without TLS. */
+    bool all = n > 0 && strcasestr(nodes, "redis://") == NULL; /* That scheme would send the password without TLS. */
     for (uint32_t i = 0; i < n; i++) {
         all = all && is_node(list, &endpoints[i]);
     }
@@ -66,6 +66,15 @@ static bool has_setting(const char *name)
     return is_set(prefixed) || is_set(name);
 }
 
+/* Returns true if the environment's NODE_HOST names a host that is not that of the installed node. A wildcard address,
+ * as the container image sets it, names no host. */
+static bool names_another_host(void)
+{
+    cli_config_read();
+    const char *installed = cli_config_setting("NODE_HOST"), *host = cli_server_setting("NODE_HOST");
+    return installed != NULL && strcmp(host, installed) != 0 && strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0;
+}
+
 int cluster_dir_select(const struct cli *c, const char *nodes)
 {
     bool is_named = is_set("SYNAXIS_CLUSTER_DIR");
@@ -73,11 +82,11 @@ int cluster_dir_select(const struct cli *c, const char *nodes)
     char path[KEY_PATH_BYTES];
     key_path(dir, MACHINES_FILE, "", path);
     buf_clear(&selected.nodes);
-    /* NODE_HOST replaces only the host in the settings of this machine's node. It has no effect for a user who cannot
-     * read those, and a named directory or node takes precedence. */
-    bool names_a_host =
-        !is_named && nodes == NULL && has_setting("NODE_HOST") && access(CLI_INSTALLED_CONFIG, R_OK) == 0;
-    bool names_a_server = names_a_host || is_set("SYNAXIS_CONFIG") || has_setting("RESP_PORT");
+    bool names_a_server = is_set("SYNAXIS_CONFIG") || has_setting("RESP_PORT");
+    if (!names_a_server && !is_named && nodes == NULL && names_another_host()) {
+        fputs("synaxis: the variable NODE_HOST does not select a node: unset it, or use --nodes\n", c->err);
+        return CLI_USAGE;
+    }
     if (names_a_server || (!is_named && access(path, R_OK) != 0)) {
         return CLI_OK;
     }

@@ -3,6 +3,7 @@
 #define SYN_CLI_IMPORT_IMPORT_H
 
 #include "cli/import/key_reader.h"
+#include "client/node_url.h"
 #include "utils/database.h"
 
 /* A key that is too large for one transaction is built under a name with this prefix, and then renamed. */
@@ -26,7 +27,7 @@ struct import {
      * file. Its keys go there from the start, so the target never has to swap. */
     struct database_map final_databases;
     /* The URL's user and password, each with a terminating zero. */
-    struct buf source_user, source_password;
+    struct url_login url_login;
     /* The source's reply to INFO when the import began. */
     struct buf source_info;
     /* The files that are imported, or NULL if the source is a server. */

@@ -7,7 +7,6 @@
 #include "cli/import/append_only.h"
 #include "client/system.h"
 #include "utils/alloc.h"
-#include "client/node_url.h"
 #include "tls/tls_context.h"
 #include "utils/settings/units.h"
 
@@ -21,41 +20,26 @@ enum { XPENDING_ALL_VERSION = 9 };
 
 /* --- The URL */
 
-/* Parses "user:password" or, as redis-cli does, a password alone. */
-static void parse_credentials(struct import *im, const char *from, const char *end)
+/* Parses the URL of one server. As in redis-cli, a login without a colon is a password. */
+static bool parse_url(struct import *im, const char *text, struct url *url, struct endpoint *endpoint,
+                      int64_t *selected)
 {
-    const char *colon = memchr(from, ':', (size_t)(end - from));
-    if (colon != NULL && colon > from) {
-        percent_decode(&im->source_user, from, colon);
+    if (!url_split(slice_str(text), url) || url->scheme == URL_NO_SCHEME || !url_to_endpoint(url, 6379, endpoint) ||
+        strpbrk(endpoint->host, url->has_brackets ? "," : ",:") != NULL) {
+        return false;
     }
-    const char *password = colon != NULL ? colon + 1 : from;
-    if (password < end) {
-        percent_decode(&im->source_password, password, end);
-    }
-}
-
-/* Parses "host[:port][/database]". */
-static bool parse_address(const char *text, struct endpoint *endpoint, int64_t *selected)
-{
-    struct endpoint parsed[ENDPOINTS_MAX];
-    char address[ENDPOINT_HOST_BYTES + 16], why[160];
-    size_t len = strcspn(text, "/");
-    if (text[len] == '/' && text[len + 1] != '\0') {
+    if (url->database.len > 0) {
         uint64_t database;
-        if (!units_number(slice_str(text + len + 1), &database) || database > INT32_MAX) {
+        if (!units_number(url->database, &database) || database > INT32_MAX) {
             return false;
         }
         *selected = (int64_t)database;
     }
-    if (len == 0 || len >= ENDPOINT_HOST_BYTES || strpbrk(text, "?#,") != NULL) {
-        return false;
+    if (url->password.ptr == NULL) {
+        url->password = url->user;
+        url->user = SLICE_NONE;
     }
-    snprintf(address, sizeof address, "%.*s", (int)len, text);
-    if (endpoints_parse(address, 6379, parsed, why, sizeof why) != 1) {
-        return false;
-    }
-    *endpoint = parsed[0];
-    return text[0] == '[' || strchr(endpoint->host, ':') == NULL;
+    return url_login_add(&im->url_login, url);
 }
 
 static bool has_url_tls_option(const struct cli_options *o)
@@ -84,28 +68,20 @@ static bool open_url_tls(struct import *im, const char *role, struct endpoint *e
 static bool prepare_url(struct import *im, struct import_server *s, const char *variable_name, int64_t *database)
 {
     const struct cli *c = im->report.cli;
-    const char *url = c->argv[0], *variable = getenv(variable_name);
-    bool tls = strncmp(url, "rediss://", strlen("rediss://")) == 0;
-    bool valid = tls || strncmp(url, "redis://", strlen("redis://")) == 0;
+    const char *variable = getenv(variable_name);
+    struct url url;
     struct endpoint endpoint;
-    if (valid) {
-        const char *authority = strstr(url, "://") + strlen("://"), *at = strrchr(authority, '@');
-        if (at != NULL) {
-            parse_credentials(im, authority, at);
-        }
-        valid = parse_address(at != NULL ? at + 1 : authority, &endpoint, database);
-    }
-    if (!valid) {
+    if (!parse_url(im, c->argv[0], &url, &endpoint, database)) {
         return import_stop(&im->report, CLI_USAGE,
                            "the %s must be a URL of the form redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]",
                            s->role);
     }
+    bool tls = url.scheme == URL_REDISS;
     if (!tls && has_url_tls_option(&c->opt)) {
         return import_stop(&im->report, CLI_USAGE, "the %s's certificates need a URL that begins with rediss://",
                            s->role);
     }
-    struct resp_login login = {
-        .user = (const char *)im->source_user.ptr, .password = (const char *)im->source_password.ptr, .resp2 = true};
+    struct resp_login login = {.user = im->url_login.user, .password = im->url_login.password, .resp2 = true};
     if (login.password == NULL && variable != NULL && variable[0] != '\0') {
         login.password = variable;
     }
@@ -483,8 +459,7 @@ void import_disconnect(struct import *im)
     import_server_fini(&im->source);
     import_server_fini(&im->target);
     tls_context_release((im->report.exports ? &im->target : &im->source)->client.endpoints[0].tls);
-    buf_fini(&im->source_user);
-    buf_fini(&im->source_password);
+    url_login_fini(&im->url_login);
     buf_fini(&im->source_info);
     if (im->file != NULL) {
         snapshot_fini(im->file);

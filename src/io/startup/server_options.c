@@ -154,7 +154,6 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->protocol = consensus_protocol(config_text(c, SETTING_CONSENSUS_TYPE));
     o->heartbeat_ms = (uint32_t)config_number(c, SETTING_HEARTBEAT_INTERVAL);
     o->request_timeout_ms = (uint32_t)config_number(c, SETTING_REQUEST_TIMEOUT);
-    o->max_retries = (uint32_t)config_number(c, SETTING_MAX_RETRIES);
     o->lock_ttl_ms = config_number(c, SETTING_LOCK_TTL);
     o->loose_locks = LIMIT_LOOSE_LOCKS;
     o->num_partitions = (uint32_t)config_number(c, SETTING_NUM_PARTITIONS);

@@ -147,6 +147,9 @@ static bool load_variable(struct loading *l, const char *variable, bool prefixed
     if (capitals && setting_find_file(name, &s)) {
         return equals[1] == '\0' || config_set_from_file(l, s, slice_str(equals + 1), FROM_ENVIRONMENT, "environment");
     }
+    if (capitals && config_is_removed(name)) {
+        return config_check_removed(l, name, config_unquoted(value), FROM_ENVIRONMENT, "environment");
+    }
     return !prefixed || config_ignore_variable(l, slice_str(start), "environment");
 }
 

@@ -122,6 +122,9 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
         return value_of(l, s, true, rest, where, &value) &&
                (value.len == 0 || config_set_from_file(l, s, value, FROM_FILE, where));
     }
+    if (config_is_removed(name)) {
+        return config_check_removed(l, name, config_unquoted(before_comment(rest)), FROM_FILE, where);
+    }
     return prefixed ? config_ignore_variable(l, line, where) : config_refuse_name(l, name, "", where);
 }
 

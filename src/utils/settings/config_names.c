@@ -2,14 +2,9 @@
  * to. */
 #include "utils/config_internal.h"
 
-#include "utils/assert.h"
 #include "utils/log.h"
 #include "utils/settings/redis_conf.h"
-
-static uint8_t fold(uint8_t b)
-{
-    return b >= 'a' && b <= 'z' ? (uint8_t)(b - 32) : b == '-' ? '_' : b;
-}
+#include "utils/text/text.h"
 
 bool config_same_name(slice_t a, const char *name)
 {
@@ -17,7 +12,7 @@ bool config_same_name(slice_t a, const char *name)
         return false;
     }
     for (size_t i = 0; i < a.len; i++) {
-        if (fold(a.ptr[i]) != (uint8_t)name[i]) {
+        if (text_fold(a.ptr[i]) != (uint8_t)name[i]) {
             return false;
         }
     }
@@ -48,27 +43,6 @@ bool setting_find_file(slice_t name, enum setting *out)
     return secret.len < name.len && setting_find(secret, out) && setting_table[*out].type == SETTING_TYPE_SECRET;
 }
 
-uint32_t config_distance(slice_t a, const char *b)
-{
-    uint32_t row[64];
-    size_t n = strlen(b);
-    syn_assert(n < sizeof row / sizeof *row);
-    for (size_t j = 0; j <= n; j++) {
-        row[j] = (uint32_t)j;
-    }
-    for (size_t i = 0; i < a.len; i++) {
-        uint32_t diagonal = row[0];
-        row[0] = (uint32_t)i + 1;
-        for (size_t j = 1; j <= n; j++) {
-            uint32_t change = diagonal + (fold(a.ptr[i]) != (uint8_t)b[j - 1]);
-            uint32_t least = row[j] < row[j - 1] ? row[j] + 1 : row[j - 1] + 1;
-            diagonal = row[j];
-            row[j] = change < least ? change : least;
-        }
-    }
-    return row[n];
-}
-
 static slice_t truncate_name(slice_t name)
 {
     return slice_of(name.ptr, name.len < 128 ? name.len : 128);
@@ -79,7 +53,7 @@ bool setting_nearest(slice_t name, enum setting *out)
     uint32_t nearest = UINT32_MAX;
     name = strip_file_suffix(truncate_name(name));
     for (int i = 0; i < SETTING_COUNT; i++) {
-        uint32_t d = config_distance(name, setting_table[i].name);
+        uint32_t d = text_distance(name, slice_str(setting_table[i].name));
         if (d < nearest) {
             nearest = d;
             *out = (enum setting)i;

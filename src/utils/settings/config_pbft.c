@@ -48,17 +48,6 @@ static bool check_groups(struct config *c, struct buf *error)
     return true;
 }
 
-static bool check_quorum(struct config *c, struct buf *error)
-{
-    uint64_t least = c->values[SETTING_MIN_QUORUM].number, quorum = c->n_members - (c->n_members - 1) / 3;
-    if (least > quorum) {
-        buf_printf(error, "MIN_QUORUM=%llu is more than the quorum, %llu, of %u replicas", (unsigned long long)least,
-                   (unsigned long long)quorum, c->n_members);
-        config_suggest_number(c, SETTING_MIN_QUORUM, quorum, error);
-    }
-    return least <= quorum;
-}
-
 static bool check_writes(struct config *c, struct buf *error)
 {
     bool back = strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0;
@@ -85,8 +74,7 @@ static bool check_keys(struct config *c, struct buf *error)
 
 bool config_check_pbft(struct config *c, struct buf *error)
 {
-    static bool (*const checks[])(struct config *, struct buf *) = {check_groups, check_quorum, check_writes,
-                                                                    check_keys};
+    static bool (*const checks[])(struct config *, struct buf *) = {check_groups, check_writes, check_keys};
     size_t before = error->len;
     if (!check_nodes(c, error)) {
         return false; /* The other checks depend on the number of nodes. */

@@ -5,6 +5,7 @@
 
 #include "utils/log.h"
 #include "utils/settings/units.h"
+#include "utils/text/text.h"
 
 #include <stdio.h>
 
@@ -49,12 +50,8 @@ static slice_t mistyped_choice(const struct setting_info *info, slice_t given)
     slice_t found = SLICE_NONE, choice;
     uint32_t count = 0;
     for (uint64_t i = 0; given.len >= 3 && given.len < 64 && (choice = setting_choice(info, i)).len > 0; i++) {
-        char word[64] = "";
-        for (size_t k = 0; k < choice.len && k + 1 < sizeof word; k++) {
-            word[k] = (char)(choice.ptr[k] >= 'a' && choice.ptr[k] <= 'z' ? choice.ptr[k] - 32 : choice.ptr[k]);
-        }
         /* In a choice of two letters, such as "on" or "no", any difference makes another word. */
-        if (choice.len >= 3 && (config_distance(given, word) <= 1 || is_transposed(given, choice))) {
+        if (choice.len >= 3 && (text_distance(given, choice) <= 1 || is_transposed(given, choice))) {
             found = choice;
             count++;
         }
@@ -102,8 +99,6 @@ void config_suggest(const struct config *c, enum setting s, slice_t given, struc
     struct buf value = {0};
     if (info->type != SETTING_TYPE_SECRET && config_has_placeholder(given)) {
         buf_append_str(error, "; variables in a value are not expanded");
-    } else if (s == SETTING_STRICT_REDIS) {
-        buf_append_str(error, "; remove this setting, because Redis' commands now always fail as its drivers expect");
     } else if (info->type == SETTING_TYPE_CHOICE) {
         buf_append_slice(&value, mistyped_choice(info, given));
     } else if (info->type == SETTING_TYPE_MS || info->type == SETTING_TYPE_BYTES ||

@@ -2,6 +2,8 @@
  * decide what to do with invisible characters. */
 #include "utils/text/text.h"
 
+#include "utils/assert.h"
+
 size_t utf8_at(slice_t s, size_t i, uint32_t *code)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
@@ -60,6 +62,27 @@ void text_put_json_escape(struct buf *out, uint32_t code)
     buf_printf(out, "\\u%04x", code);
 }
 
+uint32_t text_distance(slice_t typed, slice_t word)
+{
+    uint32_t row[64];
+    size_t n = word.len;
+    syn_assert(n < sizeof row / sizeof *row);
+    for (size_t j = 0; j <= n; j++) {
+        row[j] = (uint32_t)j;
+    }
+    for (size_t i = 0; i < typed.len; i++) {
+        uint32_t diagonal = row[0];
+        row[0] = (uint32_t)i + 1;
+        for (size_t j = 1; j <= n; j++) {
+            uint32_t change = diagonal + (text_fold(typed.ptr[i]) != text_fold(word.ptr[j - 1]));
+            uint32_t least = row[j] < row[j - 1] ? row[j] + 1 : row[j - 1] + 1;
+            diagonal = row[j];
+            row[j] = change < least ? change : least;
+        }
+    }
+    return row[n];
+}
+
 /* Sets t->form from the first bytes of the input, and *mark to the length of the byte-order mark, or 0 if there is
  * none. Returns false if more bytes are needed to decide. */
 static bool find_form(struct text_input *t, bool at_end, uint32_t *mark)
@@ -89,7 +112,8 @@ static bool find_form(struct text_input *t, bool at_end, uint32_t *mark)
     return true;
 }
 
-/* Converts one UTF-16 code unit to UTF-8. An unpaired surrogate becomes U+FFFD. */
+/* Converts one UTF-16 code unit to UTF-8. An unpaired surrogate becomes U+FFFD. iconv() cannot do this, because glibc
+ * loads its UTF-16 converter from a shared module, which the static program lacks. */
 static void read_unit(struct text_input *t, uint32_t unit, struct buf *out)
 {
     uint32_t high = t->high;

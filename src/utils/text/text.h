@@ -17,6 +17,15 @@ bool text_is_hidden(uint32_t code);
 /* Appends a code point as the JSON escape \uNNNN, or as a surrogate pair of two escapes if it is above U+FFFF. */
 void text_put_json_escape(struct buf *out, uint32_t code);
 
+/* Returns a letter as a capital, a dash as an underscore, and any other byte unchanged. */
+static inline uint8_t text_fold(uint8_t b)
+{
+    return b >= 'a' && b <= 'z' ? (uint8_t)(b - 32) : b == '-' ? '_' : b;
+}
+/* Returns the edit distance (Levenshtein) between what somebody typed and a known word of at most 63 bytes. Case does
+ * not count, and neither does the difference between - and _. */
+uint32_t text_distance(slice_t typed, slice_t word);
+
 /* Returns the value of a hexadecimal digit in either case, or -1. */
 static inline int hex_digit(uint8_t c)
 {

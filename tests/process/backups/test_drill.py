@@ -158,7 +158,7 @@ class Drill:
         assert 'replayed FLUSHALL' in tool(*check, env=old.nodes[0].env)
         assert 'replayed FLUSHALL' not in tool(*check, '--until', until, env=old.nodes[0].env)
         destroy(old)
-        instant = restored_instant(tool('restore', archiver.path, '--until', until, '--wait-for-replicas', env=new.nodes[0].env))
+        instant = restored_instant(tool('restore', archiver.path, '--until', until, env=new.nodes[0].env))
         assert instant == max(mark for mark in marks_of(archiver) if mark <= second) <= seconds_of(flush['restore_until'])
         start_with_lock_pause(new)
         report(f'restored to {second - instant:.2f} s before the second of the flush')

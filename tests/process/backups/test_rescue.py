@@ -85,7 +85,7 @@ def test_a_lock_pause_protects_a_lock_that_the_survivor_missed() -> None:
         for node in old.nodes[:2]:
             node.kill()
 
-        rescue(survivor.data, plain, '--yes', '--wait-for-replicas')
+        rescue(survivor.data, plain, '--yes')
         plain.start()
         acquire(plain.nodes[0].client(), 'missed', 'OWNER', 'bob')
 

@@ -32,16 +32,6 @@ def test_cluster_info_is_an_error():
 
 
 @traits(tier='default')
-def test_the_setting_accepts_only_yes():
-    def check(value):
-        return subprocess.run([BINARY, 'server', '--print-config'], env={'SYNAXIS_STRICT_REDIS': value},
-                              capture_output=True, text=True, timeout=30 * SLOW, check=False)
-    assert check('yes').returncode == 0
-    refused = check('no')
-    assert refused.returncode != 0 and 'STRICT_REDIS' in refused.stderr and 'remove this setting' in refused.stderr
-
-
-@traits(tier='default')
 def test_a_failed_exec_is_an_error_for_each_command_only_for_phpredis():
     with Cluster(1, env={'KEYSPACE': 'sharded', 'GROUPS': '4'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)

@@ -116,7 +116,7 @@ def test_temporary_files_go_to_a_writable_volume():
 
 
 def test_every_setting_is_passed_on_or_fixed():
-    fixed = {f'SYNAXIS_{name}' for name in FIXED} | {'TMPDIR'}
+    fixed = {f'SYNAXIS_{name}' for name in FIXED} | {'TMPDIR', 'SYNAXIS_STRICT_REDIS'}
     wanted = settings() - fixed
     for document in documents()[:2]:
         passed = {key.removesuffix('_FILE') for key in document['x-settings']} - fixed

@@ -280,6 +280,8 @@ def test_the_command_line_speaks_tls():
             assert told.returncode == 0 and told.stdout.startswith('token '), told
         told = cli('status', '--nodes', f'rediss://{nodes}', '--cacert', ca)
         assert told.returncode == 0 and all(n.name in told.stdout for n in cluster.nodes), told
+        told = cli('status', '--nodes', f'REDISS://{nodes}', SSL_CERT_FILE=ca)
+        assert told.returncode == 0, told
         big = 'x' * 500_000
         subprocess.run([BINARY, 'queue', 'publish', 't', '--nodes', nodes, '--cacert', ca], input=big, text=True, capture_output=True, check=True)
         assert big in cli('queue', 'consume', 't', '--group', 'g', '--count', '1', '--nodes', nodes, '--cacert', ca).stdout

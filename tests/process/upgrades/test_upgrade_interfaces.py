@@ -14,7 +14,10 @@ TRAITS = traits(tier='full')
 WORDS_FOR_PEOPLE = ('summary', 'description', 'example', 'info', 'title')
 SETTINGS_THAT_FOLLOW_THE_MEMORY = ('CLIENT_MEMORY', 'LOCK_MEMORY', 'QUEUE_MEMORY', 'CACHE_MEMORY', 'SCRIPT_MEMORY', 'CACHE_SIZE')
 # These differences are intended, and the changelog gives the upgrade step for each.
-INTENDED_BREAKS = ('/http/paths//metrics/get/security', '/settings/STRICT_REDIS: no is now yes')
+REMOVED_SETTINGS = ('MAX_RETRIES', 'MIN_QUORUM', 'STRICT_REDIS')
+INTENDED_BREAKS = ('/http/paths//metrics/get/security', *(f'/settings/{name}' for name in REMOVED_SETTINGS),
+                   *(f"/command line/flags/{command}: --{name.lower().replace('_', '-')}" for command in ('server', 'gateway') for name in REMOVED_SETTINGS),
+                   '/command line/flags/restore: --wait-for-replicas', '/command line/flags/rescue: --wait-for-replicas')
 
 
 def missing(old, new, where=''):
@@ -107,7 +110,7 @@ def test_upgrade_keeps_the_stored_interfaces():
 @traits(tier='extended')
 def test_upgrade_keeps_the_default_settings_of_version_12():
     """Both programs run on this machine, so CACHE_MEMORY is compared too. The changelog explains the defaults that changed."""
-    changed = {'STRICT_REDIS', *SETTINGS_THAT_FOLLOW_THE_MEMORY} - {'CACHE_MEMORY'}
+    changed = {*REMOVED_SETTINGS, *SETTINGS_THAT_FOLLOW_THE_MEMORY} - {'CACHE_MEMORY'}
     kept = {name: value for name, value in settings(released('d033241')).items() if name not in changed}
     assert missing(kept, settings(BINARY)) == []
 
