@@ -28,11 +28,10 @@ x-passed: &passed
    SYNAXIS_NOTIFY_KEYSPACE_EVENTS, SYNAXIS_NUM_PARTITIONS, SYNAXIS_PEER_SECRET_OLD, SYNAXIS_QUEUE_MEMORY,
    SYNAXIS_REPLICATION_FACTOR, SYNAXIS_REQUEST_TIMEOUT, SYNAXIS_REQUIREPASS_OLD, SYNAXIS_SCRIPT_MEMORY, SYNAXIS_SECCOMP,
    SYNAXIS_SENTINEL_MASTER, SYNAXIS_TCP_KEEPALIVE, SYNAXIS_TCP_USER_TIMEOUT, SYNAXIS_UNDELIVERED_POPS,
-   SYNAXIS_VIRTUAL_NODES, SYNAXIS_WORK_CEILING}
+   SYNAXIS_UPGRADE_WITHOUT, SYNAXIS_VIRTUAL_NODES, SYNAXIS_WORK_CEILING}
 
 x-settings: &settings
   <<: *passed
-  SYNAXIS_STRICT_REDIS: # This is no longer a setting. It is passed on so that the nodes refuse the value no.
   TMPDIR: /var/lib/synaxis # Import and export need temporary files, and only this volume is writable.
   SYNAXIS_REQUIREPASS: "${SYNAXIS_REQUIREPASS?choose this secret in .env. Begin with: cp .env.example .env}"
   SYNAXIS_PEER_SECRET: "${SYNAXIS_PEER_SECRET?choose this secret in .env. Begin with: cp .env.example .env}"

@@ -109,7 +109,7 @@ struct durable_group {
 /* Settings that a rolling restart may change. */
 struct operator_settings {
     uint32_t factor;           /* REPLICATION_FACTOR */
-    uint32_t election_ms, request_timeout_ms, max_retries;
+    uint32_t election_ms, request_timeout_ms;
 };
 
 struct sim_node {

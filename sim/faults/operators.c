@@ -48,7 +48,7 @@ static void draw_settings(struct sim *s, struct operator_settings *x)
     struct prng *g = &s->operators->prng;
     x->election_ms = (uint32_t)prng_range(g, 120, 400);
     x->request_timeout_ms = (uint32_t)prng_range(g, 500, 4000);
-    x->max_retries = (uint32_t)prng_range(g, 1, 6);
+    prng_range(g, 1, 6); /* The histories of the recorded seeds depend on this draw. */
 }
 
 void operators_open(struct sim *s)
@@ -69,8 +69,7 @@ void operators_open(struct sim *s)
                                                   : w->any && most < 3     ? 3
                                                                            : most,
                                         .election_ms = 150,
-                                        .request_timeout_ms = 2000,
-                                        .max_retries = 3};
+                                        .request_timeout_ms = 2000};
     if (w->any) {
         s->on[FAULT_OP_REMOVE] = false; /* The operator alone changes the membership. */
     }
@@ -243,7 +242,6 @@ void operators_options(struct sim *s, struct sim_node *n)
     o->election_ms_min = x->election_ms;
     o->election_ms_max = x->election_ms * 2;
     o->request_timeout_ms = x->request_timeout_ms;
-    o->max_retries = x->max_retries;
 }
 
 void operators_plan(struct operators *w, enum step_kind kind, uint32_t node, uint64_t arg)

@@ -237,7 +237,6 @@ struct node_options {
     uint32_t election_ms_min, election_ms_max, heartbeat_ms;
     uint64_t first_term;              /* of the groups: no leader is elected in an earlier one. For the simulator; 0: from the first on */
     uint32_t request_timeout_ms;      /* how long a request without a leader is parked */
-    uint32_t max_retries;
     uint64_t lock_ttl_ms;
     uint32_t loose_locks;             /* of a group, ready for changes: others take less memory (lock_sm.h) */
     uint32_t num_partitions;          /* of a topic that does not say */
