@@ -4,7 +4,7 @@ import shutil
 import subprocess
 
 import edge_cases
-from harness import BINARY, CALM, Cluster, acquire, cluster_version, released, retry, wait_for
+from harness import BINARY, CALM, FLOOR, Cluster, acquire, cluster_version, released, retry, wait_for
 from programs import NEWEST_VERSION, RELEASE, arm64, arm64_release
 from support.backups import back_up
 from support.divergence import wait_compared
@@ -13,7 +13,7 @@ SETTINGS = {**CALM, 'GROUPS': '3', 'REQUEST_TIMEOUT': '60s'}
 # This script stores a value in which the processors differ below cluster version 9.
 STORE = "local now, step = 1798443139623, 1000 / 3 return redis.call('SET', KEYS[1], now % step .. string.format(' %x', -1))"
 ON_X86, ON_ARM = '289.66674804688 ffffffffffffffff', '289.66676889632 0'
-MIXED, UNREPORTED, MOVED = 'scripts have other results below cluster version 9', 'does not report its processor', 'where scripts had other results'
+MOVED = 'where scripts had other results'
 
 
 def say(node, *words):
@@ -55,11 +55,6 @@ def expect_stored(cluster, name, value):
         assert [say(node, 'GET', f'{name}{i}') for i in range(6)] == [value] * 6, node.name
     if 'CONSENSUS_TYPE' not in cluster.all[0].env and len(cluster.all) > 1:
         wait_compared(cluster.all)
-
-
-def expect_refused(node, reason):
-    wait_for(f'{node.name} to refuse its peers', lambda: reason in node.log() and node.refused('peer_engine') >= 4)
-    assert not node.ready() and node.metric('synaxis_consensus_applied_index') == 0
 
 
 def store_edge_cases(node, share):
@@ -106,16 +101,11 @@ def upgrade_and_mix(release, program, other, old_value, pbft=False):
     with Cluster(4 if pbft else 3, env=SETTINGS, sharded=not pbft, pbft=pbft, start=False) as cluster:
         first, last = cluster.all[0], cluster.all[-1]
         start(cluster, [release] * len(cluster.all), 8)
+        store(first, 'old')
         for node in cluster.all:
-            restart(node, program, empty=node is last)  # The last one learns the cluster's processor from the others.
-            cluster.wait_ready()
-            store(node, f'old{node.name}')
-        if not pbft:  # PBFT raises its version by itself.
-            restart(last, other, empty=True)
-            expect_refused(last, MIXED)
-            restart(last, program, empty=True)
-            cluster.wait_ready()
-            say(first, 'CLUSTER.UPGRADE')
+            node.terminate()
+        start(cluster, [program] * len(cluster.all), FLOOR)
+        wait_for('the upgrade', lambda: say(first, 'CLUSTER.UPGRADE'))
         wait_version(cluster, NEWEST_VERSION)
         store(first, 'new')
         restart(last, other, empty=True)
@@ -123,9 +113,9 @@ def upgrade_and_mix(release, program, other, old_value, pbft=False):
         assert last.metric('synaxis_snapshot_installs_total') > 0
         if pbft:
             cluster.all[1].kill()  # Now every reply needs the new node.
-            assert say(last, 'EVAL', "return redis.call('GET', KEYS[1])", 1, f'old{first.name}0') == old_value
+            assert say(last, 'EVAL', "return redis.call('GET', KEYS[1])", 1, 'old0') == old_value
             cluster.start()
-        expect_stored(cluster, f'old{first.name}', old_value)
+        expect_stored(cluster, 'old', old_value)
         expect_stored(cluster, 'new', ON_X86)
 
 
@@ -139,18 +129,6 @@ def test_an_arm64_cluster_is_upgraded_and_gets_an_x86_64_node():
 
 def test_an_upgraded_pbft_cluster_gets_an_arm64_node():
     upgrade_and_mix(released(RELEASE), BINARY, arm64(), ON_X86, pbft=True)
-
-
-def test_an_empty_arm64_node_refuses_a_release():
-    with Cluster(3, env=SETTINGS, start=False) as cluster:
-        first, second, last = cluster.all
-        start(cluster, [released(RELEASE)] * 3, 8)
-        store(first, 'old')
-        restart(last, arm64(), empty=True)
-        expect_refused(last, UNREPORTED)
-        restart(second, BINARY)
-        wait_for('the upgraded node to refuse it too', lambda: MIXED in second.log())
-        assert not last.ready() and say(first, 'GET', 'old0') == ON_X86
 
 
 def test_a_backup_moves_but_not_a_directory_with_older_entries():

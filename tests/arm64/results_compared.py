@@ -1,4 +1,4 @@
-"""Compares the results of the arm64 build with those of x86-64, and at cluster version 8 with those of its release."""
+"""Compares the results of the arm64 build with those of x86-64, and those of a replayed log of cluster version 8 with its release's."""
 import contextlib
 import json
 import os
@@ -18,7 +18,8 @@ UNIT_TESTS = ('recorded_log', 'base', 'decimal_short', 'hash_ring', 'map', 'text
               'lock_snapshot', 'queue_snapshot', 'peer_codec', 'frame_mac', 'resp_parse', 'resp_reply', 'scripts', 'scripts_arena', 'scripts_determinism',
               'scripts_deterministic_math', 'scripts_no_libc', 'scripts_x86_results')
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
-RANDOM_SCRIPTS, SEQUENCES, PIPELINE = 10000, 15, 50
+RANDOM_SCRIPTS, SEQUENCES, PIPELINE, SCRIPTS_PER_LOG = 10000, 15, 50, 1000
+STORE_RESULT = "redis.call('SET', KEYS[1], redis.sha1hex(cmsgpack.pack({pcall(function() %s\nend)})))"
 SETTINGS = {'GROUPS': '1', 'REQUEST_TIMEOUT': '60s'}
 
 
@@ -36,15 +37,11 @@ def connect(node):
 
 
 @contextlib.contextmanager
-def server(program, version, created_by=None):
+def server(program, version):
     with Cluster(1, env=SETTINGS, start=False) as cluster:
-        node = cluster.nodes[0].start(created_by or program)
+        node = cluster.nodes[0].start(program)
         cluster.wait_ready()
         wait_for(f'cluster version {version}', lambda: cluster_version(node) == version)
-        if created_by:
-            node.terminate()
-            node.start(program)
-            cluster.wait_ready()
         retry(node.client().cmd, 'SET', 'ready', 1)
         yield connect(node)
 
@@ -90,12 +87,31 @@ def test_commands_have_the_results_of_x86_64():
                     assert same(words, repeatable(words, ours), repeatable(words, theirs), time.monotonic() - began + 2), (seed, words, ours, theirs)
 
 
-def test_version_8_keeps_the_results_of_each_processor():
-    commands = all_scripts() + [words for words in edge_cases.commands() if not words[0].startswith(('GEO', 'PF', 'DUMP'))]
-    with server(arm64_release(), 8) as arm_before, server(released(RELEASE), 8) as x86_before:
-        assert differences(x86_before, arm_before, commands[:PIPELINE]), 'the cases do not tell the processors apart'
-        with server(arm64(), 8, created_by=arm64_release()) as arm:
-            expect_equal(arm_before, arm, commands)
-        with server(BINARY, 8, created_by=released(RELEASE)) as x86:
-            # released() does not optimise, which changes the result of fmod for two NaNs. test_x86_results.c pins that.
-            expect_equal(x86_before, x86, [words for words in commands if not re.search(r'return math\.f?mod\(a, b\) end\n', words[1])])
+def check_replay(release, program, scripts):
+    """The release stores the result of each script. The program must compute the same ones from its log. Returns their digests."""
+    calls = [['EVAL', STORE_RESULT % script, '1', f'result{number}'] for number, script in enumerate(scripts)]
+    reads = [['GET', f'result{number}'] for number in range(len(scripts))]
+    with Cluster(1, env=SETTINGS, start=False) as cluster:
+        node = cluster.nodes[0].start(release)
+        cluster.wait_ready()
+        wait_for('cluster version 8', lambda: cluster_version(node) == 8)
+        client = connect(node)
+        for start in range(0, len(calls), PIPELINE):
+            client.pipeline(calls[start:start + PIPELINE])
+        stored = client.pipeline(reads)
+        assert node.metric('synaxis_snapshots_total') == 0, 'a snapshot has replaced entries, so use smaller logs'
+        node.kill()
+        node.start(program)
+        wait_for('the replay', node.ready, 600)
+        wrong = [script for script, was, now in zip(scripts, stored, connect(node).pipeline(reads), strict=True) if was != now]
+        assert not wrong, f'{len(wrong)} of {len(scripts)} results differ, such as that of {wrong[0]}'
+    return stored
+
+
+def test_a_log_of_version_8_keeps_the_results_of_each_processor():
+    # released() does not optimise, which changes the result of fmod for two NaNs. test_x86_results.c pins that.
+    scripts = [script for _, script, _ in all_scripts() if not re.search(r'return math\.f?mod\(a, b\) end\n', script)]
+    logs = [scripts[start:start + SCRIPTS_PER_LOG] for start in range(0, len(scripts), SCRIPTS_PER_LOG)]
+    on_x86 = [check_replay(released(RELEASE), BINARY, log) for log in logs]
+    on_arm = [check_replay(arm64_release(), arm64(), log) for log in logs]
+    assert on_x86 != on_arm, 'the cases do not tell the processors apart'

@@ -12,6 +12,7 @@ import functools
 import json
 import lzma
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -29,6 +30,7 @@ from support import compat_contents as fill  # noqa: E402
 from support import compat_engine  # noqa: E402
 from support import compat_limits  # noqa: E402
 from support import compat_logs  # noqa: E402
+from support import compat_states  # noqa: E402
 from support import compat_streams  # noqa: E402
 from support import compat_version_9  # noqa: E402
 from support import compat_version_10  # noqa: E402
@@ -36,14 +38,17 @@ from support import compat_version_11  # noqa: E402
 from support import compat_version_12  # noqa: E402
 from support import node_library  # noqa: E402
 from support.redis_state import RedisState  # noqa: E402
+from proxy import ProxiedCluster  # noqa: E402
 from resp import Client, encode  # noqa: E402
 from support.archiver import Archiver  # noqa: E402
 from support.backups import but_for  # noqa: E402
+from test_disk import small_tmpfs  # noqa: E402
 
 # Fixed peer ports for the data sets whose members changed or have different types, because their data contains the addresses.
 PORTS = {'n1': 19381, 'n2': 19382, 'n3': 19383, 'n4': 19384}
 LOG_PORTS = {'n1': 19385, 'n2': 19386}
 PLAIN_BACKUP_BYTES_MAX = 1 << 20
+ONE_GROUP, TWO_GROUPS = {'GROUPS': '1'}, {'GROUPS': '2'}
 NO_SERVICE = {'error': 'NOSERVICE'}
 # These fields keep growing while a data set is stored, so they are not recorded.
 WALL_CLOCK_AGES = ('oldest_ready_ms',)
@@ -293,6 +298,31 @@ def with_full_memory(cluster: harness.Cluster) -> Made:
     return cluster, [], list(compat_version_11.FULL_SETTINGS)
 
 
+def in_state(cluster: harness.Cluster, enter_state: Callable[..., None], settings: dict[str, str], *arguments: str) -> Made:
+    """Starts an unstarted cluster, and leaves it to a function of compat_states.py."""
+    start_with(cluster, settings)
+    enter_state(cluster, *arguments)
+    return cluster, [], list(settings)
+
+
+def with_idle_groups() -> Made:
+    cluster = unstarted(3, sharded=True)
+    for node in cluster.nodes:
+        node.program = harness.released('f38ca02')
+    return in_state(cluster, compat_states.idle_groups, {'GROUPS': '4'}, harness.BINARY)
+
+
+def on_a_full_disk() -> Made:
+    cluster = unstarted(1, sharded=True)
+    [node] = cluster.nodes
+    usual = node.data
+    with small_tmpfs(compat_states.DISK) as place:
+        node.env['DATA_DIR'] = node.data = os.path.join(place, 'data')
+        made = in_state(cluster, compat_states.full_disk, TWO_GROUPS)
+        node.data = shutil.move(node.data, usual)
+    return made
+
+
 def in_redis(fill_cluster: Callable[[harness.Cluster], Made]) -> Made:
     """Fills one node that keeps its state in a Redis server, and compacts that server's files."""
     cluster = unstarted(1)
@@ -357,6 +387,8 @@ def record_settled(client: Client, commands: list[fill.Command], tokens: dict[st
 def commands_of(name: str, say: fill.Say, tags: list[str], has_locks: bool) -> tuple[list[fill.Command], list[fill.Command]]:
     """Returns the reads that check a data set, and the commands with which its clients continue their work."""
     generic = has_version(say, 6)
+    if name in STATE_MAKERS:
+        return compat_states.commands(say)
     if name.startswith('limits'):
         return compat_limits.questions(), []
     if name.startswith('pauses'):
@@ -381,11 +413,26 @@ def commands_of(name: str, say: fill.Say, tags: list[str], has_locks: bool) -> t
     return reads, acts
 
 
+def start_stored(cluster: harness.Cluster, path: str) -> None:
+    cluster.start()
+    if os.path.basename(path) == 'sealed':
+        compat_states.switch(cluster, harness.BINARY, '--abandon')
+
+
+def check_replies(path: str) -> None:
+    """Checks that a second copy of the data set gives the recorded replies."""
+    cluster, stages = compat_data.open_stored(path)
+    with cluster:
+        start_stored(cluster, path)
+        compat_data.replay_stages(cluster, stages, path)
+    print(f'{path}: {os.path.getsize(path + ".tar.xz")} and {os.path.getsize(path + ".json")} bytes')
+
+
 def talk(path: str, tags: list[str]) -> list[dict[str, Any]]:
     """Opens a copy of the data set with the release that wrote it, and returns its commands and replies by stage."""
     cluster, _ = compat_data.open_stored(path)
     with cluster:
-        cluster.start()
+        start_stored(cluster, path)
         say, client = compat_data.speaker(cluster.nodes[0]), cluster.nodes[0].client(proto=3, timeout=30)
         has_locks = compat_engine.LOCKS in compat_data.services_of(*cluster.nodes)
         commands, acts = commands_of(os.path.basename(path), say, tags, has_locks)
@@ -415,8 +462,7 @@ def make(path: str, made: Made) -> None:
         pack(cluster, path + '.tar.xz')
     write(path, nodes, [])
     write(path, nodes, talk(path, tags))
-    compat_data.converse(path)
-    print(f'{path}: {os.path.getsize(path + ".tar.xz")} and {os.path.getsize(path + ".json")} bytes')
+    check_replies(path)
 
 
 def make_log(path: str, nodes: dict[str, dict[str, str]], write_log: Callable[[harness.Cluster], list[fill.Command]], founder: str = '') -> None:
@@ -438,8 +484,7 @@ def make_log(path: str, nodes: dict[str, dict[str, str]], write_log: Callable[[h
             node.kill()
         pack(cluster, path + '.tar.xz')
     write(path, nodes, [{'ask': replies, 'do': []}])
-    compat_data.converse(path)
-    print(f'{path}: {os.path.getsize(path + ".tar.xz")} and {os.path.getsize(path + ".json")} bytes')
+    check_replies(path)
 
 
 def back_up(path: str) -> None:
@@ -453,7 +498,17 @@ def back_up(path: str) -> None:
             subprocess.run(['xz', '--force', path + '.backup'], check=True)
 
 
+STATE_MAKERS: dict[str, Callable[[], Made]] = {
+    'idle_groups': with_idle_groups,
+    'unapplied': lambda: in_state(ProxiedCluster(3, harness.NO_ELECTIONS, start=False), compat_states.unapplied, ONE_GROUP),
+    'lagging': lambda: in_state(unstarted(3, sharded=True), compat_states.lagging, TWO_GROUPS),
+    'lagging_pbft': lambda: in_state(unstarted(4, pbft=True), compat_states.lagging, {}),
+    'sealed': lambda: in_state(unstarted(3, sharded=True), compat_states.sealed, TWO_GROUPS, harness.BINARY),
+    'write_back': lambda: in_state(unstarted(3, sharded=True), compat_states.write_back, {**TWO_GROUPS, **compat_states.WRITE_BACK}),
+    'full_disk': on_a_full_disk,
+}
 MAKERS: dict[str, Callable[[], Made]] = {
+    **STATE_MAKERS,
     'one': one_node,
     'three': three_nodes,
     'members': changed_members,
@@ -490,7 +545,8 @@ LOG_MAKERS: dict[str, Callable[[str], None]] = {
 # The data sets of each release, and those of them that it also stores as a backup.
 RELEASES: dict[str, tuple[list[str], list[str]]] = {
     '3d04532': (['one', 'three', 'members', 'streams', 'log_version_1'], []),
-    'a027c02': (['one', 'three', 'members', 'pbft', 'streams', 'streams_pbft', 'streams_redis', 'log_directed', 'log_random'], ['three', 'streams']),
+    'a027c02': (['one', 'three', 'members', 'pbft', 'streams', 'streams_pbft', 'streams_redis', 'log_directed', 'log_random',
+                 'unapplied', 'lagging', 'write_back'], ['three', 'streams']),
     '68e3423': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'limits', 'limits_pbft', 'log_version_8', *compat_engine.LAYOUTS],
                 ['engine', 'engine_pbft']),
     'f38ca02': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'log_adoption'],
@@ -498,9 +554,10 @@ RELEASES: dict[str, tuple[list[str], list[str]]] = {
     '0f1b047': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'queues', 'queues_pbft'],
                 ['engine', 'engine_pbft']),
     '5c298e9': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'queues', 'queues_pbft',
-                 'tenants', 'tenants_pbft', 'full'], ['engine', 'engine_pbft']),
+                 'tenants', 'tenants_pbft', 'full', 'unapplied', 'lagging', 'lagging_pbft', 'sealed', 'write_back', 'full_disk'],
+                ['engine', 'engine_pbft']),
     'd033241': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'queues', 'queues_pbft',
-                 'tenants', 'tenants_pbft', 'full', 'tasks', 'tasks_pbft'], ['engine', 'engine_pbft', 'tasks']),
+                 'tenants', 'tenants_pbft', 'full', 'tasks', 'tasks_pbft', *STATE_MAKERS], ['engine', 'engine_pbft', 'tasks']),
 }
 
 

@@ -2,6 +2,8 @@
 """Records the interfaces of a release's server and client libraries in tests/compat/COMMIT/interfaces.
 
   tests/compat/make_interfaces.py COMMIT
+
+Only those of the last release are kept, so delete the folder of the one before.
 """
 import importlib
 import json

@@ -6,13 +6,13 @@ import { fill } from './tiles.mjs';
 await test(async () => {
   await fill();
   const { page, errors } = await open(nodes[0]);
-  await page.locator('#status', { hasText: /3 of 3 nodes up, (\d+) of \1 groups have a leader.*n2 does not report its state\. n3 does not report its state\.$/ }).waitFor();
+  await page.locator('#status', { hasText: /3 of 3 nodes up, (\d+) of \1 groups have a leader/ }).waitFor();
   const versions = () => page.locator('[data-of="Version"]').allInnerTexts();
   await until('all versions', async () => (await versions()).filter((version) => /^\d+\.\d+\.\d+$/.test(version)).length === nodes.length);
   const [upgraded, older] = await versions();
   assert.notEqual(upgraded, older);
   await page.locator('#tab-queues').click();
-  await page.locator('.topics tr', { hasText: /mail(at least )?60/ }).getByRole('link').click();
+  await page.locator('.topics tr', { hasText: /mail60/ }).getByRole('link').click();
   await page.getByRole('button', { name: 'Delete mail' }).waitFor();
   assert.deepEqual(errors, []);
 });

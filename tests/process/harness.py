@@ -60,6 +60,7 @@ HEAVY = {**CALM, 'REQUEST_TIMEOUT': '60s', 'CLOCK_SLACK': '30s', 'TCP_USER_TIMEO
 # keeps 256 MB of freed blocks in quarantine. Other tests keep that default, because it detects more uses after free.
 SMALL_QUARANTINE = {'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':quarantine_size_mb=4'} if SANITIZER == 'asan' else {}
 RELEASE_VERSIONS = {'3d04532': 1, 'a027c02': 6, '68e3423': 8, 'f38ca02': 9, '0f1b047': 10, '5c298e9': 11, 'd033241': 12}  # the newest cluster version of each
+FLOOR = 12  # the lowest cluster version that this program serves
 REPORT_LINES_MAX = 60
 BAD_LOG_WORDS = ('AddressSanitizer', 'ThreadSanitizer', 'runtime error:', 'LeakSanitizer', 'invariant broken')
 RETRY_WORDS = ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'TRYAGAIN', 'CLUSTERDOWN', 'BUSY')
@@ -129,8 +130,7 @@ def wait_for(what, condition, timeout=20.0):
 def blocked(node):
     """How many requests of a node's clients are under way: who has only sent one does not wait yet."""
     with node.client() as client:
-        # Releases before 0.6 have no pending_requests, and report that number as blocked_clients.
-        return int(re.findall(r'(?:blocked_clients|pending_requests):(\d+)', client.cmd('INFO', 'clients'))[-1])
+        return int(re.search(r'pending_requests:(\d+)', client.cmd('INFO', 'clients'))[1])
 
 
 def cluster_version(node):
@@ -141,9 +141,6 @@ def cluster_version(node):
 def _version_of(release):
     """Returns the cluster version of the clusters that a binary of released() creates."""
     return RELEASE_VERSIONS[os.path.basename(release).split('-')[1][:7]]
-
-
-BESIDE_LEGACY = bool(BESIDE) and _version_of(BESIDE) < 8  # The clusters serve their clients through src/nodes/legacy/.
 
 
 def wait_raised(cluster):
@@ -240,7 +237,7 @@ def network_interfaces(changing):
 
 
 def released(commit=''):
-    """The binary of an earlier commit (default: the oldest release that today's nodes run beside), built when it is not there yet."""
+    """The binary of an earlier commit (default: the last release), built when it is not there yet."""
     done = subprocess.run([sys.executable, os.path.join(ROOT, 'tools', 'testing', 'released.py'), *commit.split()], capture_output=True, text=True, check=False)
     if done.returncode == 77:
         raise Skip(done.stderr.strip())
@@ -476,8 +473,7 @@ class Cluster:
             node.start(BESIDE)
         self.wait_ready()
         self.begun_at = _version_of(BESIDE)
-        if self.begun_at > 1:
-            wait_raised(self)
+        wait_raised(self)
         for node in self.all[1:2]:
             node.program = BESIDE
         for node in self.all:
@@ -503,8 +499,8 @@ class Cluster:
         def placed():
             first, *others = [placement_at(node) for node in self.all]
             loads = [sum(node.name in names for names in first) for node in self.all]
-            # Older nodes and PBFT keep the first placement.
-            balanced = BESIDE or PBFT or (max(loads) - min(loads) <= 1 and all(len(names) == factor for names in first))
+            # PBFT keeps the first placement.
+            balanced = PBFT or (max(loads) - min(loads) <= 1 and all(len(names) == factor for names in first))
             return balanced and all(other == first for other in others) and first
         return wait_for('the replicas to be balanced', placed, 60)
 

@@ -136,7 +136,6 @@ TESTS = [
         test_drivers.test_node_redis_resp2
         test_members.test_who_had_replicas_that_moved_away_is_ready_and_counts_them_no_more
         test_members.test_a_removed_node_cannot_disturb
-        test_streams.test_streams_say_when_too_much_is_pending
     """),
     (dict(tier='full', beside=False), """
         test_cache_track.test_a_read_that_overlaps_a_write_is_invalidated_in_time

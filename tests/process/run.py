@@ -94,7 +94,7 @@ def releases_of(name):
             elif isinstance(node, ast.Constant) and node.value in RELEASES:
                 found.add(node.value)
             elif isinstance(node, ast.Call) and ast.unparse(node).endswith('released()'):
-                found.add(RELEASES[0])
+                found.add(RELEASES[-1])
     return found
 
 
@@ -258,7 +258,7 @@ def main():
     options.add_argument('--list', action='store_true')
     options.add_argument('--timeout', type=float, default=180)
     options.add_argument('--slow', type=float, default=1, help='stretch every deadline, for sanitizer builds')
-    options.add_argument('--beside', metavar='COMMIT', help='clusters of two programs: the second node runs that of an earlier commit')
+    options.add_argument('--beside', metavar='COMMIT', help='clusters of two programs: the second node runs that of the last release')
     options.add_argument('--consensus', choices=['pbft'], help='on nodes of which one may lie: the tests of what those have, too')
     options.add_argument('--store', choices=['redis'], help='on nodes that keep their state in a Redis server')
     options.add_argument('--tls', action='store_true', help='by TLS: the tests of what clients do')

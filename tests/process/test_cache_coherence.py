@@ -4,7 +4,7 @@ import threading
 import time
 
 from cache_history import Counters, Op, check
-from harness import BESIDE_LEGACY, CALM, PBFT, Cluster, needs_raft, wait_for
+from harness import CALM, PBFT, Cluster, needs_raft, wait_for
 from resp import RespError, as_map, encode
 
 BACK = {**CALM, 'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '60000', 'CACHE_LEASE': '60000'}
@@ -183,7 +183,7 @@ def test_cache_states_of_a_line():
             assert two.cmd('GET', key) is None
             seen('IEI')
             assert three.cmd('SET', key, 'y') == 'OK', 'a node that has not read the key does not cache its write'
-            seen('IIE' if BESIDE_LEGACY else 'III')  # Before cluster version 8, every write creates a line.
+            seen('III')
             assert three.cmd('GET', key) == 'y'
             seen('IIE')
 
@@ -309,8 +309,8 @@ def test_cache_evicts_the_least_recently_used():
 
         def use(*words):
             client.cmd(*words)
-            if words[0] == 'SET' and words[1] not in used[-8:] and not BESIDE_LEGACY:
-                return  # From cluster version 8 on, a write does not create a line.
+            if words[0] == 'SET' and words[1] not in used[-8:]:
+                return  # A write does not create a line.
             if words[1] in used:
                 used.remove(words[1])
             used.append(words[1])

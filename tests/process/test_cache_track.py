@@ -171,7 +171,7 @@ def test_what_takes_a_copy_tells_of_it():
         assert reader.read_push(10 * SLOW) == ['invalidate', ['short']]
         assert reader.cmd('GET', 'a') == '1'
         other.cmd('FLUSHALL')
-        assert reader.read_push(5 * SLOW) in (['invalidate', None], ['invalidate', ['a']])  # An older node names the key.
+        assert reader.read_push(5 * SLOW) == ['invalidate', None]
 
 
 def test_noloop_optin_optout():

@@ -70,7 +70,7 @@ def test_choices_in_capital_letters():
 def test_a_cluster_that_took_capital_letters_for_through_goes_on_so():
     with Cluster(1, env={'CACHE_WRITE_POLICY': 'BACK'}, start=False) as cluster:
         node = cluster.nodes[0]
-        node.start(released())
+        node.start(released('3d04532'))
         cluster.wait_ready()
         assert write_policy(node) == 'through'
         assert node.terminate() == 0

@@ -3,13 +3,12 @@ import json
 import os
 import re
 
-from harness import BESIDE_LEGACY, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, released, retry, wait_for, wait_raised
+from harness import PBFT, ROOT, SLOW, Cluster, Skip, blocked, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies, consumer_creations, documented, steps_of
 from streams_script import SCENARIOS
 from support.blocking import waits
 from test_drivers import node_modules, run
-from support.layouts import not_upgraded
 
 
 def without(*fields):
@@ -184,9 +183,9 @@ def test_streams_that_are_large():
         fat = answer(client, 'XRANGE', 'fat', '-', '+')
         return read, radix, fat if isinstance(fat, str) else len(fat), len(client.cmd('XRANGE', 'fat', '-', '+', 'COUNT', '2'))
     theirs, ours = both(script)
-    assert theirs[0] == [1201, 1100, 1201, 1201] and ours[0] == ([1000, 1100, 1201, 1000, 201] if BESIDE_LEGACY else theirs[0]), (theirs, ours)
+    assert theirs[0] == [1201, 1100, 1201, 1201] and ours[0] == theirs[0], (theirs, ours)
     assert theirs[1] == 13 and ours[1] == 1, (theirs, ours)
-    assert theirs[2:] == (4, 2) and (ours[2].startswith('-LIMIT ') if BESIDE_LEGACY else ours[2] == 4) and ours[3] == 2, (theirs, ours)
+    assert theirs[2:] == (4, 2) == ours[2:], (theirs, ours)
 
 
 def test_streams_pending_that_is_large():
@@ -229,25 +228,6 @@ def test_streams_pending_that_are_many():
     theirs, ours = both(script)
     for their, our in zip(theirs, ours):
         assert our == their, f'Redis {their}, Synaxis {our}'
-
-
-def test_streams_say_when_too_much_is_pending():
-    """A cluster without the engine has a fixed limit. A reader is told at once, and goes on when something was acknowledged."""
-    types = {f'n{i + 1}': 'queue_node' for i in range(4 if PBFT else 1)}
-    with Cluster(1, env={'NODE_TYPE': 'queue_node'}) if BESIDE_LEGACY else not_upgraded(released('68e3423'), types) as cluster, \
-            cluster.nodes[0].client(timeout=30 * SLOW) as client:
-        for begin in range(1, 100_001, 10_000):
-            client.send(b''.join(encode('XADD', 's', f'{i}-1', 'f', 'v') for i in range(begin, begin + 10_000)))
-            for _ in range(10_000):
-                client.cmd_reply()
-        client.cmd('XGROUP', 'CREATE', 's', 'g', '0')
-        while client.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', '10000', 'STREAMS', 's', '>'):
-            pass  # all are pending, and there is nothing more
-        client.cmd('XADD', 's', '200000-1', 'f', 'more')
-        for words in ((), ('BLOCK', 0)):
-            assert 'XACK' in expect_error('LIMIT', client.cmd, 'XREADGROUP', 'GROUP', 'g', 'c', *words, 'STREAMS', 's', '>')
-        assert client.cmd('XACK', 's', 'g', '1-1') == 1
-        assert client.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>') == [['s', [['200000-1', ['f', 'more']]]]]
 
 
 def test_streams_take_topics_of_one_partition():

@@ -24,7 +24,7 @@ class Traits:
     redis_store: bool = False
     # The test also runs under --tls. It connects through resp.Client or Node.http_connection(), and passes Node.tls_options() to programs.
     tls: bool = False
-    # ./test --full also runs the test with one node of an earlier release, for each of four releases.
+    # ./test --full also runs the test with one node of the last release.
     beside: bool = False
     # The test concerns the storage layer, so under Raft its data is on the real disk. Other tests keep their data in memory if there is room.
     on_disk: bool = False

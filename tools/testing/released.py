@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Builds the synaxis binary of an earlier commit, unless it is cached, and prints its path.
 
-  tools/testing/released.py [COMMIT]    default: the oldest release that can share a cluster with this one
+  tools/testing/released.py [COMMIT]    default: the last release
   tools/testing/released.py --optimised [COMMIT]    builds it as bench/ builds this checkout, which takes longer
 
 If the clone's history does not contain the commit, the script prints the reason and exits with 77. Binaries are cached
@@ -14,7 +14,7 @@ import subprocess
 import sys
 import tempfile
 
-OLDEST = '3d04532'
+LAST_RELEASE = 'd033241'
 UNKNOWN = 77
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 STORE = os.path.join(os.environ.get('SYN_TEST_CACHE') or os.path.join(ROOT, '.run'), 'released')
@@ -60,7 +60,7 @@ def build(commit: str, binary: str, is_optimised: bool) -> None:
 def main() -> None:
     is_optimised = sys.argv[1:2] == ['--optimised']
     names = sys.argv[1 + is_optimised:]
-    commit = commit_id(names[0] if names else OLDEST)
+    commit = commit_id(names[0] if names else LAST_RELEASE)
     os.makedirs(STORE, exist_ok=True)
     binary = os.path.join(STORE, 'synaxis-' + commit[:12] + '-optimised' * is_optimised)
     if not os.path.exists(binary):  # A binary appears by an atomic rename, so a cached one needs no lock.

@@ -85,7 +85,7 @@ class Selection(unittest.TestCase):
         self.assertLessEqual({'test_gateway_job_queues.test_bullmq', 'test_upgrade.test_upgrade_from_version_12'}, tests)
         self.assertLessEqual({f'test_library_releases.test_the_libraries_work_at_cluster_version_{version}' for version in (11, 12)}, tests)
         self.assertEqual(sum(test.startswith('test_unwell_node.test_a_leader') for test in tests), 2)
-        self.assertNotIn('test_upgrade.test_upgrade_from_version_11', tests)
+        self.assertNotIn('test_upgrade_layouts.test_three_node_types', tests)
         self.assertLessEqual(tests, set(steps.Processes('', '--tier full').tests()))
 
     def test_the_full_tier_has_the_unit_tests_that_ci_omits(self):

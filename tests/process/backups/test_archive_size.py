@@ -12,7 +12,7 @@ from harness import BINARY, SANITIZER, Cluster, Skip, released, wait_for, wait_r
 from support.archive_sizes import archive_jobs, sizes
 from support.archiver import Archiver
 from support.backups import flip, inspect, tool
-from support.upgrades import start_as, stop
+from support.upgrades import replace_all, start_as, stop, upgrade_cluster
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -77,20 +77,18 @@ def test_an_archive_of_version_10_is_continued_and_restores_on_both_sides_of_the
             archiver.catch_up()
             write('old release')
             archiver.kill()
-            stop(node)
-            start_as(cluster, BINARY)
+            replace_all(cluster)
             archiver.binary = BINARY
             archiver.start()
             add_base()
             write('new release')
-            wait_for('the cluster to be raised', lambda: say(node, 'CLUSTER.UPGRADE') == 'OK', 60)
-            wait_raised(cluster)
+            upgrade_cluster(cluster)
             add_base()
             write('new version')
             archiver.stop()
         stored, plain = sizes(archiver.files('log-*'))
         assert stored < plain and not inspect(archiver.path)['problems']
-        check(old, 'new release')
+        check(released(), 'new release')
         check(BINARY, 'new version')
         for base in archiver.files('base-*')[1:]:
             os.remove(base)

@@ -118,19 +118,6 @@ def test_the_least_user_backs_up_and_all_nodes_export_the_time():
             assert began - 1 <= wait_for('the time of the backup', lambda node=node: last_backup(node)) <= time.time() + 1
 
 
-@traits(tier='full')
-def test_an_older_release_is_backed_up_with_a_warning():
-    needs_raft('that release has no online backup')
-    with Cluster(1, start=False) as cluster:
-        cluster.nodes[0].start(released('a027c02'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        folder = os.path.join(cluster.base, 'backups')
-        for _ in range(2):
-            assert 'a release before 0.6.0' in back_up_into(folder, cluster, '--keep', '1', code=74)
-        assert len(os.listdir(folder)) == 2  # That release reports no ID, so the files may be another cluster's.
-
-
 @traits(tier='extended')
 def test_a_reinstalled_pbft_cluster_keeps_its_predecessors_backups():
     with Cluster(4, pbft=True) as cluster:

@@ -9,7 +9,7 @@ import subprocess
 import threading
 import time
 
-from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BINARY, Cluster, acquire, expect_error, retry, wait_for, wait_raised
 from resp import encode
 from support.backups import Work, check_restored, consume_all, fill, inspect, tool
 from support.compat_data import data_sets, open_stored, speaker, stored_backup
@@ -154,19 +154,6 @@ def test_nodes_with_another_state_are_refused():
         restore(path, [other], now + 1)
         is_refused()
         assert 'same --cluster-time' in other.log() + nodes[0].log()
-
-
-def test_a_backup_is_refused_until_all_nodes_are_upgraded():
-    needs_one_program('this test has its own')
-    with Cluster(4, pbft=True, start=False) as cluster:
-        *upgraded, older = cluster.nodes
-        older.start(released('a027c02'))
-        for node in upgraded:
-            node.start()
-        cluster.wait_ready()
-        path = os.path.join(cluster.base, 'backup')
-        assert 'needs cluster version 8' in back_up(ports_of(upgraded), path, code=1)
-        assert not os.path.exists(path)
 
 
 class Forger(socketserver.BaseRequestHandler):

@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from faults import Faults
-from harness import CALM, Cluster, acquire, needs_raft, released, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, acquire, needs_raft, released, wait_for, wait_raised
 from support.backups import back_up, restore
 from support.compat_data import make_snapshots, speaker
 from traits import traits
@@ -104,23 +104,23 @@ def test_one_fast_clock_does_not_shorten_an_absolute_expiry():
         assert HOUR_MS // 2 < speaker(correct)('PTTL', 'key') <= HOUR_MS
 
 
-def restored(source, count=1):
+def restored(source, count=1, binary=BINARY):
     """Backs a cluster up, and returns a new one that was restored from it but not started."""
     path = os.path.join(source.base, 'backup')
-    back_up(source, path)
+    back_up(source, path, binary=binary)
     cluster = Cluster(count, env=ONE_GROUP, start=False)
     restore(path, cluster)
     return cluster
 
 
-def check_restore(binary=None):
+def check_restore(binary=BINARY):
     needs_raft('there is no restore')
     with Cluster(1, env=ONE_GROUP, start=False) as old:
         old.nodes[0].start(binary)
         old.wait_ready()
         wait_raised(old)
         fill(speaker(old.nodes[0]))
-        with restored(old, 3) as new:
+        with restored(old, 3, binary) as new:
             for node in new.nodes:
                 Faults(node).set(wall_ms=HOUR_MS)
             new.start()
@@ -165,7 +165,7 @@ def test_tokens_of_15_digits_keep_growing():
         earlier, path = released('a027c02'), os.path.join(first.base, 'backup')
         first.nodes[0].start(earlier)
         first.wait_ready()
-        back_up(first, path)
+        back_up(first, path, binary=earlier)
         subprocess.run([earlier, 'restore', path], env=second.nodes[0].env, check=True, capture_output=True)
         second.start()
         with restored(second) as third:

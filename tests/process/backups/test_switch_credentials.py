@@ -143,11 +143,3 @@ def test_a_member_blinds_each_answer_anew_and_refuses_bad_points() -> None:
         client.cmd('ACL', 'SETUSER', 'app', 'on', '>app', '~*', '+@all', '-@dangerous')
         client.cmd('AUTH', 'app', 'app')
         expect_error('NOPERM', client.cmd, 'CLUSTER.SWITCH', 'COMPARE', generator * 4)
-
-
-def test_beside_release_0_9_only_the_certificates_are_compared() -> None:
-    with switch(SECRETS, tls=True, binary=released('5c298e9')) as s:
-        assert "would refuse this standby's TLS_CERT" in s.check(1)
-        tool('switch', *s.nodes, env=s.login)
-        said = s.promote(*s.nodes, code=0, **tls_settings(s.old.base, ['west'])['west'])
-        assert 'not checked: REQUIREPASS and GATEWAY_SECRET' in said and state(s.old) == 'committed'

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from capacity.test_disk_sharing import assert_never_low, fill, is_refusal
-from harness import CALM, Cluster, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, Cluster, needs_raft, released, wait_for, wait_raised
 from support.disks import MIB, give_small_disks, send_all
+from support.upgrades import replace_all, upgrade_cluster
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -88,10 +89,8 @@ def test_what_fitted_at_version_10_fits_after_the_upgrade() -> None:
             for i in range(150 * MIB // VALUE_BYTES):
                 wait_for('a shorter log', lambda: shutil.disk_usage(cluster.nodes[0].data).free > 80 * MIB)
                 assert greedy.cmd('SET', i, value) == 'OK'
-        assert cluster.nodes[0].terminate() == 0
-        cluster.start()
+        replace_all(cluster)
+        upgrade_cluster(cluster)
         with database(cluster, 3) as greedy, database(cluster, 4) as small:
-            wait_for('the upgrade', lambda: retry(small.cmd, 'CLUSTER.UPGRADE') == 'OK')
-            wait_raised(cluster)
             store_compressible(greedy, 20 * MIB)
             assert small.cmd('SET', 'key', 'value') == 'OK'

@@ -1,5 +1,5 @@
 """Tests eviction: its policies and their scope, what it does to the readers of a key, and restarts and failovers."""
-from harness import CALM, PBFT, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, PBFT, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.compat_data import make_snapshots, speaker
 from support.memory import DATABASES, connect, group_of, info, used
@@ -288,19 +288,3 @@ def test_writes_that_outrun_eviction_wait_instead_of_failing():
             client.cmd('EVAL', script, 0, f'large{batch}:', 32, 500000)
         await_limit(cluster.all, limit)
         assert client.cmd('EXISTS', 'large0:1', 'large6:32') == 2
-
-
-def test_nothing_is_evicted_beside_an_older_node():
-    needs_raft('the check of the cluster version is the same')
-    with new_cluster(3, 'allkeys-lru', start=False) as cluster:
-        for node in cluster.nodes:
-            node.start(released('a027c02'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        cluster.nodes[0].terminate()
-        cluster.start()
-        with cluster.nodes[0].client() as client:
-            assert retry(client.cmd, 'SET', 'key', 'v') == 'OK'
-            assert 'cluster version 8' in expect_error('ERR', client.cmd, 'CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')
-            assert client.cmd('CONFIG', 'SET', 'maxmemory-policy', 'noeviction') == 'OK'
-            assert info(client, 'maxmemory_policy') == 'noeviction'

@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterator
 from typing import Any
 
-from harness import BINARY, CALM, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.compat_data import make_snapshots, speaker
 from support.disks import MIB, send_all, status
@@ -235,16 +235,3 @@ def test_the_rule_is_shown_and_reset() -> None:
         assert 'user w on nopass worker ~* &* +@all -keys' in db.producer.cmd('ACL', 'LIST')
         db.producer.cmd('ACL', 'SETUSER', 'w', 'reset')
         assert 'worker' not in as_map(db.producer.cmd('ACL', 'GETUSER', 'w'))['flags']
-
-
-@traits(tier='extended')
-def test_the_rule_waits_for_cluster_version_12() -> None:
-    needs_raft('the version is checked before consensus is involved')
-    with Cluster(3, env=CALM, start=False) as cluster:
-        for node in cluster.all:
-            node.start(BINARY if node is cluster.all[0] else released('5c298e9'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        with cluster.all[0].client(timeout=60) as admin:
-            assert 'version 12' in expect_error('ERR', retry, admin.cmd, 'ACL', 'SETUSER', 'w', 'worker')
-            assert retry(admin.cmd, 'ACL', 'USERS') == ['default']

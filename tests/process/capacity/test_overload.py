@@ -9,6 +9,7 @@ import subprocess
 
 from harness import BINARY, CALM, MEMORY_SLACK, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import RespError, encode
+from support.upgrades import replace_all
 from traits import traits
 
 MIB = 1024 * 1024
@@ -149,7 +150,7 @@ def test_accounting_is_close_to_resident_memory():
 
 @traits(tier='full')
 def test_a_full_cache_of_a_release_survives_the_new_accounting():
-    """Memory accounting changes only when the cluster version is raised. All keys then remain, but new ones get OOM."""
+    """Memory accounting changes when the cluster version is raised. All keys then remain, but new ones get OOM."""
     needs_one_program('it chooses its programs itself')
     with Cluster(1, env={**CALM, 'CACHE_MEMORY': '4mb', 'GROUPS': '1'}, start=False) as cluster:
         node = cluster.nodes[0].start(released('a027c02'))
@@ -159,13 +160,9 @@ def test_a_full_cache_of_a_release_survives_the_new_accounting():
             count = fill(client)
             keys = client.cmd('DBSIZE')
         counted = node.metric('synaxis_cache_memory_bytes')
-        node.terminate()
-        node.start()
-        cluster.wait_ready()
+        replace_all(cluster)
         with node.client(timeout=60) as client:
             assert retry(client.cmd, 'DBSIZE') == keys
-            assert node.metric('synaxis_cache_memory_bytes') == counted
-            retry(client.cmd, 'CLUSTER.UPGRADE')
             assert retry(client.cmd, 'SET', f'key:{0:012}', VALUE.upper()) == 'OK'
             assert node.metric('synaxis_cache_memory_bytes') == counted + 4 * MIB // 8
         node.terminate()

@@ -10,6 +10,7 @@ from capacity.test_small_node import CAP_BYTES, CLOSED, HOUR, MIB, Command, docu
 from harness import CALM, SANITIZER, Cluster, Node, Skip, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, RespError, encode
 from support.gateways import GatewayCluster
+from support.upgrades import stop
 from traits import traits
 
 TRAITS = traits(tier='full', long_timeout=True)
@@ -223,7 +224,7 @@ def test_a_gateway_with_more_memory() -> None:
 
 
 def test_the_log_that_ended_a_node_of_release_0_9_is_replayed() -> None:
-    """The other replicas have no cap, and stay at that release, so their digests show what the result must be."""
+    """The other replicas have no cap, so their digests show what the result must be."""
     needs_raft('three nodes are too few')
     if SANITIZER:
         raise Skip('a sanitizer needs more memory than the cap allows')
@@ -243,7 +244,11 @@ def test_the_log_that_ended_a_node_of_release_0_9_is_replayed() -> None:
             assert 'more than 256 MiB' in outcome_of(client, transaction('', ALL_ENTRIES, ('XTRIM', 's', 'MAXLEN', 0)))
         small.wait(120)
         open(small.log_path, 'wb').close()  # The old release has reported its failed allocation there.
-        small.start()
+        for node in cluster.nodes[:2]:
+            stop(node)
+        for node in cluster.nodes:
+            node.start()
+        wait_for('the replay', lambda: not small.alive() or first.ready(), 300)
         store(first, [WRITE])
         wait_for('the comparison of the digests', lambda: not small.alive() or small.metric('synaxis_replica_checks_total') > 0, 300)
         with small.client(timeout=120) as client:

@@ -8,14 +8,13 @@ import dataclasses
 import hashlib
 import itertools
 import random
-import re
 import threading
 import time
 
 from cluster.combined_lists import (DRAIN, RETIRED, RUN_COMMANDS, SPOOL, STREAM, STRING, TOPIC, commands_of, drained, elements_of, removals, script_arguments,
                                     with_results)
 from cluster.list_append import APPEND, FAILED, OBSERVE, OK, READ, UNKNOWN, Transaction, anomalies
-from harness import PBFT, SLOW, retry, wait_for
+from harness import SLOW, retry, wait_for
 from resp import Client, RespError, as_map, encode, text
 
 DONE, GUARDED, FORBIDDEN, LOCK = 'app:done', 'app:guarded', 'app:forbidden', 'app:lock'
@@ -25,10 +24,6 @@ REFUSALS = {'LOADING', 'NOQUORUM', 'NOREPLICAS', 'BUSY', 'EXECABORT', 'FENCED', 
 # This text is sent once, to one node. After that all clients use its SHA.
 LOADED = '-- loaded once' + RUN_COMMANDS
 LOADED_SHA = hashlib.sha1(LOADED.encode()).hexdigest()
-
-# The stages of an upgrade. While an old node takes part, a cached copy may lag behind a write that is not acknowledged yet,
-# and pipelines have no order. At the old cluster version, a pipeline orders only the commands on one name.
-OLD_NODES, OLD_VERSION, ENGINE = range(3)
 
 
 @dataclasses.dataclass
@@ -63,12 +58,6 @@ def forgive_lost_writes(history, final, on_copies, faults):
     return [txn for txn in history if txn not in on_copies or not is_affected(txn)]
 
 
-def omitted_its_publish(unit, reply):
-    """Recognises a bug of release a027c02: if the lookup of a topic times out, EXEC commits only the other commands."""
-    ends_with_publish = [command[0] for command in unit.commands[-2:]] == ['QUEUE.PUBLISH', 'EXEC']
-    return ends_with_publish and isinstance(reply, list) and getattr(reply[-1], 'word', '') == 'UNCERTAIN'
-
-
 def token_anomalies(grants):
     """Checks (start, end, token) of exclusive grants: no token is given twice, and tokens rise in real time."""
     ordered = sorted(grants, key=lambda grant: grant[2])
@@ -91,9 +80,9 @@ def processing_anomalies(published, processed):
 class Connection:
     """A connection that reconnects on demand. Like many drivers, it does not wait for the replies to AUTH and SELECT."""
 
-    def __init__(self, node, user, database=0):
+    def __init__(self, node, user):
         self.node, self.client = node, None
-        self.greeting = ([['AUTH', user, 'secret']] if user else []) + [['SELECT', database]]
+        self.greeting = ([['AUTH', user, 'secret']] if user else []) + [['SELECT', 0]]
 
     def send(self, commands):
         """Returns the reply to each command. Replies that were lost with the connection are -UNCERTAIN."""
@@ -139,14 +128,10 @@ def administrator(node):
 
 
 class CombinedLoad:
-    """A context manager that runs the clients, each in a thread.
+    """A context manager that runs the clients, each in a thread."""
 
-    A cluster that begins at an old version is sharded, so its clients use database 1, which lies in one group.
-    """
-
-    def __init__(self, nodes, seed, stage=ENGINE):
-        self.nodes, self.seed, self.stage = nodes, seed, stage
-        self.database = 0 if stage == ENGINE else 1
+    def __init__(self, nodes, seed):
+        self.nodes, self.seed = nodes, seed
         self.write_back = nodes[0].env.get('CACHE_WRITE_POLICY') == 'back'
         self.history, self.grants, self.unexpected = [], [], []
         self.on_copies = set()  # The transactions that cached copies may serve.
@@ -180,9 +165,7 @@ class CombinedLoad:
             retry(client.cmd, *command, words=('LOADING', 'NOQUORUM', 'NOREPLICAS', 'BUSY', 'UNCERTAIN'), timeout=60)
 
         with self.nodes[0].client(timeout=30) as client:
-            if self.stage == ENGINE:
-                say('SCRIPT', 'LOAD', LOADED)
-            say('SELECT', self.database)
+            say('SCRIPT', 'LOAD', LOADED)
             say('QUEUE.CREATE', TOPIC, 'PARTITIONS', 1, 'VISIBILITY', 1000, 'BACKOFF', 10, 'BACKOFFMAX', 10,
                 'MAXDELIVER', 1000, 'RETENTION', 1 << 30)
             say('ACL', 'SETUSER', 'admin', 'on', 'nopass', '~*', '+@all')
@@ -197,7 +180,7 @@ class CombinedLoad:
 
     def _repeat(self, role, home, number):
         chance = random.Random(self.seed * 1000 + number)
-        connections = {node: Connection(node, 'worker', self.database) for node in self.nodes}
+        connections = {node: Connection(node, 'worker') for node in self.nodes}
         until = self.stopping if role == self._consumer else self.draining
         try:
             while not until.is_set():
@@ -219,24 +202,20 @@ class CombinedLoad:
 
     def _send(self, connection, *units):
         """Sends the units in one write, and records them. Returns their transactions."""
-        stage, start, recorded = self.stage, time.monotonic(), []
-        at_old_node = stage == OLD_NODES and connection.node.program not in connection.node.proc.args
+        start, recorded = time.monotonic(), []
         replies = iter(connection.send([command for unit in units for command in unit.commands]))
         end = time.monotonic()
         for unit in units:
             reply = [next(replies) for _ in unit.commands][-1]
             txn = Transaction(unit.steps, start, end, self._outcome(reply), label=f'{unit.kind} at {connection.node.name}')
             is_single = unit.commands == commands_of(unit.steps)
-            if at_old_node and omitted_its_publish(unit, reply):
-                txn.steps, reply = unit.steps[:-1], reply[:-1]
             if txn.outcome == OK and unit.commands[-1] == ['EXEC']:
                 txn.outcome = self._exec_outcome(unit.commands[1:-1], reply)
             if txn.outcome == OK:
                 txn.steps = with_results(txn.steps, [reply] if is_single else reply)
             if unit.commands[0][0] in ('GET', 'MGET') or (unit.commands[0][0] == 'APPEND' and self.write_back):
                 self.on_copies.add(txn)
-            txn.regular = stage == OLD_NODES and is_single and not txn.appends()
-            txn.after = tuple(earlier for earlier in recorded if self._keeps_order(stage, earlier, txn))
+            txn.after = tuple(earlier for earlier in recorded if self._keeps_order(earlier, txn))
             self.successes[unit.kind] += txn.outcome == OK
             recorded.append(txn)
         self.history += recorded
@@ -250,11 +229,11 @@ class CombinedLoad:
                             if isinstance(reply, RespError) and (command[0], reply.word) != ('LOCK.RELEASE', 'STALE')]
         return OK
 
-    def _keeps_order(self, stage, first, second):
+    def _keeps_order(self, first, second):
         """Returns whether two transactions of one pipeline must take effect in order. Those on cached copies may overlap."""
-        if stage == ENGINE and not {first, second} <= self.on_copies:
+        if not {first, second} <= self.on_copies:
             return True
-        return stage != OLD_NODES and not {step[1] for step in first.steps}.isdisjoint(step[1] for step in second.steps)
+        return not {step[1] for step in first.steps}.isdisjoint(step[1] for step in second.steps)
 
     def _random_name(self, chance, prefix):
         """Chooses among a few lists, for contention. They change over time, so that values stay short."""
@@ -266,17 +245,17 @@ class CombinedLoad:
                 (READ, self._random_name(chance, chance.choice(readable)), []) for _ in range(count)]
 
     def _random_unit(self, chance):
-        choice, count, engine = chance.random(), chance.randint(1, 4), self.stage == ENGINE
-        small = [STRING, STRING, SPOOL] if engine else [STRING]
-        if choice < 0.05 and engine and not self.write_back:
+        choice, count = chance.random(), chance.randint(1, 4)
+        small = [STRING, STRING, SPOOL]
+        if choice < 0.05 and not self.write_back:
             names = [self._random_name(chance, STRING) for _ in range(count + 1)]
             return Unit('MGET', [(READ, name, []) for name in names], [['MGET', *names]])
         if choice < 0.6:
             return single(self._random_steps(chance, 1, [STRING] * 5 + [STREAM], small * 2 + [STREAM])[0])
-        steps = self._random_steps(chance, count, small, small * 2 + [STREAM] if engine or choice >= 0.8 else small)
+        steps = self._random_steps(chance, count, small, small * 2 + [STREAM])
         commands = commands_of(steps)
         keys = sorted({command[1] for command in commands})
-        if choice < 0.7 or (choice < 0.8 and not engine):
+        if choice < 0.7:
             return Unit('script', steps, [['EVAL', RUN_COMMANDS, *script_arguments(commands, keys)]])
         if choice < 0.8:
             declared = keys if self.write_back else keys[:chance.randrange(2)]
@@ -293,8 +272,6 @@ class CombinedLoad:
 
     def _drainer(self, connections, home, chance):
         """Moves a spool's elements from its stream to its string, and removes the stream. The list must stay the same."""
-        if self.stage != ENGINE:
-            return False
         connection, spool, retired = connections[home], self._random_name(chance, SPOOL), f'{RETIRED}{next(self.elements)}'
         removal = chance.choice(removals(spool, retired))
         keys, choice = [spool, drained(spool), retired], chance.random()
@@ -320,8 +297,7 @@ class CombinedLoad:
             return False
         grant, step = as_map(reply), (READ, GUARDED, [])
         self.grants.append((start, time.monotonic(), grant['token']))
-        reading = transaction([step], commands_of([step])) if self.stage == OLD_NODES else single(step, 'read under a lock')
-        read, = self._send(connections[chance.choice(self.nodes)], reading)
+        read, = self._send(connections[chance.choice(self.nodes)], single(step, 'read under a lock'))
         release = ['LOCK.RELEASE', LOCK, grant['lock_id']]
         if read.outcome != OK:
             connection.send([release])
@@ -348,31 +324,16 @@ class CombinedLoad:
 
     def _intruder(self, connections, home, chance):
         """Attempts a forbidden write. It is not in the history, so the checker fails if it is applied."""
-        if self.stage == OLD_NODES:
-            return False
         user = chance.choice([None, 'reader', 'deleted'])
         write = ['APPEND', FORBIDDEN, f'{next(self.elements)} ']
         script = ['EVAL', RUN_COMMANDS, *script_arguments([write], chance.choice([[], [FORBIDDEN]]))]
         commands = chance.choice([[write], [['MULTI'], write, ['EXEC']], [script]])
-        with contextlib.closing(Connection(home, user, self.database)) as connection:
+        with contextlib.closing(Connection(home, user)) as connection:
             reply = connection.send(commands)[-1]
         if not isinstance(reply, RespError):
             self.unexpected.append(f'access: {home.name} ran {commands} for user {user}')
         self.successes['refused intruder'] += getattr(reply, 'word', '') in ('NOAUTH', 'NOPERM')
         return False
-
-    def upgrade(self):
-        """Raises the cluster version. The clients begin to use what is new when every node knows of it."""
-        def is_raised(say):
-            newest = max(as_map(row)['newest_version'] for row in say('CLUSTER.NODES'))
-            return int(re.search(r'cluster_version:(\d+)', say('INFO', 'server'))[1]) == newest
-
-        for node in self.nodes:
-            with administrator(node) as say:
-                wait_for(f'{node.name} to know the version', lambda say=say: (PBFT or say('CLUSTER.UPGRADE')) and is_raised(say))
-        with administrator(self.nodes[0]) as say:
-            say('SCRIPT', 'LOAD', LOADED)
-        self.stage = ENGINE
 
     @contextlib.contextmanager
     def fault(self):
@@ -406,9 +367,9 @@ class CombinedLoad:
                     messages += [int(as_map(message)['payload']) for message in page]
                 return messages
 
-            say('SELECT', 1 - self.database)
+            say('SELECT', 1)
             strays = [f'wrong database: {name}' for name in say('KEYS', '*')]
-            say('SELECT', self.database)
+            say('SELECT', 0)
             wait_for('every message to be processed', lambda: len(read(DONE)) >= len(read(TOPIC)), 60)
             wait_for('the retired streams to expire', lambda: say('KEYS', f'{RETIRED}*') == [])
             self.__exit__()

@@ -27,7 +27,6 @@ class Transaction:
     outcome: str = OK
     after: tuple = ()  # The transactions that must take effect first, because they were pipelined before this one.
     label: str = ''
-    regular: bool = False  # This read need only see the writes that were acknowledged before it began.
 
     def appends(self):
         return [(name, element) for kind, name, element in self.steps if kind == APPEND]
@@ -41,7 +40,7 @@ def anomalies(history, final):
     """Returns a description of each anomaly, starting with its kind. `final` maps every list to its last value."""
     writers = {append: txn for txn in history for append in txn.appends()}
     found = list(_wrong_writes(history, final, writers)) + list(_wrong_reads(history, final))
-    return found or [*_stale_reads(history), *_cycles([txn for txn in history if not txn.regular], final, writers)]
+    return found or list(_cycles(history, final, writers))
 
 
 def _wrong_writes(history, final, writers):
@@ -76,18 +75,6 @@ def _wrong_reads(history, final):
                 yield f'internal inconsistency: {txn}'
 
 
-def _stale_reads(history):
-    acknowledged = collections.defaultdict(list)
-    for txn in (txn for txn in history if txn.outcome == OK):
-        for name, element in txn.appends():
-            acknowledged[name].append((element, txn))
-    for txn in (txn for txn in history if txn.regular and txn.outcome == OK):
-        for _, name, value in txn.steps:
-            due = {element for element, writer in acknowledged[name] if writer.end < txn.start or writer in txn.after}
-            if not due <= set(value):
-                yield f'stale read: {txn} lacks {due - set(value)}'
-
-
 def _cycles(history, final, writers):
     before = collections.defaultdict(set)  # Maps a node of the graph to the nodes that must come before it.
 
@@ -101,7 +88,7 @@ def _cycles(history, final, writers):
     completed = sorted((txn for txn in history if txn.outcome == OK), key=lambda txn: txn.end)
     for txn in completed:
         for earlier in txn.after:
-            if earlier.outcome == OK and not earlier.regular:
+            if earlier.outcome == OK:
                 order(earlier, txn)
         for kind, name, value in txn.steps:
             if kind == OBSERVE:

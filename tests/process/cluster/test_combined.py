@@ -8,7 +8,7 @@ import random
 import shutil
 import signal
 
-from cluster.combined_load import OLD_NODES, OLD_VERSION, CombinedLoad
+from cluster.combined_load import CombinedLoad, administrator
 from harness import PBFT, needs_one_program, needs_raft, released, wait_for, wait_raised
 from proxy import ProxiedCluster
 from traits import traits
@@ -18,8 +18,8 @@ TRAITS = traits(tier='full', pbft=True, long_timeout=True, starts_first=True)
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
 ROUNDS = int(os.environ.get('SYN_TEST_ROUNDS', '3' if os.environ.get('SYN_FULL') else '1'))
 WITH_A_NODE_DOWN = ('command', 'script', 'transaction')
-ON_OLD_NODES = WITH_A_NODE_DOWN + ('update under a lock', 'acknowledgement')
-EVERYTHING = ON_OLD_NODES + ('refused intruder', 'loaded script', 'drain by a script', 'drain by a transaction')
+EVERYTHING = WITH_A_NODE_DOWN + ('update under a lock', 'acknowledgement', 'refused intruder', 'loaded script', 'drain by a script',
+                                 'drain by a transaction')
 SETTINGS = {'REQUEST_TIMEOUT': '1000', 'GROUPS': '3'}
 WRITE_BACK = {**SETTINGS, 'CACHE_WRITE_POLICY': 'back'}
 
@@ -71,12 +71,12 @@ def replaced(cluster, node):
     node.start()
 
 
-def survive(cluster, load, fault, node, kinds):
+def survive(cluster, load, fault, node):
     with load.fault():
         with fault(cluster, node):
             load.wait_for_progress(f'while {node.name} is {fault.__name__}', WITH_A_NODE_DOWN, 30)
         cluster.wait_ready()
-    load.wait_for_progress(f'after {node.name} was {fault.__name__}', kinds, 5)
+    load.wait_for_progress(f'after {node.name} was {fault.__name__}', EVERYTHING, 5)
 
 
 def survive_all_faults(cluster, load):
@@ -86,7 +86,7 @@ def survive_all_faults(cluster, load):
     victims = chance.sample(cluster.nodes, len(cluster.nodes))
     load.wait_for_progress('before the faults', EVERYTHING, 5)
     for number, fault in enumerate(faults):
-        survive(cluster, load, fault, victims[number % len(victims)], EVERYTHING)
+        survive(cluster, load, fault, victims[number % len(victims)])
     wait_for('a drain under WATCH, which most often aborts', lambda: load.successes['drain under WATCH'], 60)
     found = load.finish()
     assert not found, f'seed {SEED}, {len(found)} anomalies:\n' + '\n'.join(found[:10])
@@ -100,21 +100,20 @@ def in_a_new_cluster(settings):
 
 
 def across_the_upgrade(settings):
-    """Under PBFT the cluster raises its version by itself, as soon as the last node is replaced."""
     needs_one_program('this test has its own')
-    old = released('a027c02')
+    old = released()
     with ProxiedCluster(4 if PBFT else 3, settings, start=False) as cluster:
         for node in cluster.nodes:
             node.start(old)
         cluster.wait_ready()
         wait_raised(cluster)
-        with CombinedLoad(cluster.nodes, SEED, OLD_NODES) as load:
-            load.wait_for_progress('at the start', ON_OLD_NODES, 5)
+        with CombinedLoad(cluster.nodes, SEED) as load:
+            load.wait_for_progress('at the start', EVERYTHING, 5)
             for node in random.Random(SEED).sample(cluster.nodes, len(cluster.nodes)):
-                survive(cluster, load, replaced, node, ON_OLD_NODES)
-            load.stage = OLD_VERSION
-            survive(cluster, load, killed, cluster.nodes[SEED % len(cluster.nodes)], ON_OLD_NODES)
-            load.upgrade()
+                survive(cluster, load, replaced, node)
+            survive(cluster, load, killed, cluster.nodes[SEED % len(cluster.nodes)])
+            with administrator(cluster.nodes[0]) as say:
+                wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 60)
             survive_all_faults(cluster, load)
 
 

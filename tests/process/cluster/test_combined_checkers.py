@@ -62,14 +62,6 @@ def test_cycles_are_found():
     assert kinds(anomalies(crossed, {'x': [1, 3], 'y': [4, 2]})) == ['cycle']
 
 
-def test_a_regular_read_must_see_acknowledged_writes():
-    write, final = Transaction([(APPEND, 'x', 1)], 0, 5), {'x': [1]}
-    new, old = Transaction([(READ, 'x', [1])], 1, 2), Transaction([(READ, 'x', [])], 3, 4, regular=True)
-    assert anomalies([write, new, old], final) == []
-    for stale in (Transaction(old.steps, 6, 7, regular=True), Transaction(old.steps, 0, 5, after=(write,), regular=True)):
-        assert kinds(anomalies([write, stale], final)) == ['stale read']
-
-
 def test_write_back_may_lose_only_single_writes_during_a_fault():
     write, read, final = Transaction([(APPEND, 'x', 1)], 1, 2), Transaction([(READ, 'x', [1])], 3, 4), {'x': []}
     for on_copies, faults, expected in [({write, read}, [(0, 9)], []),

@@ -6,6 +6,7 @@ import harness
 from harness import CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import spread
 from support.divergence import SETTINGS, VALUE, diverge, wait_compared
+from support.upgrades import replace_all, upgrade_cluster
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -66,10 +67,8 @@ def test_replicas_agree_after_an_upgrade_from_the_first_release():
         cluster.wait_ready()
         for node in cluster.nodes:
             use_every_service(node, f'before_{node.name}')
-            node.terminate()
-            cluster.start()
-        retry(cluster.nodes[0].client().cmd, 'CLUSTER.UPGRADE')
-        wait_raised(cluster)
+        replace_all(cluster)
+        upgrade_cluster(cluster)
         use_every_service(cluster.nodes[0], 'after')
         wait_compared(cluster.nodes)
         wait_compared(cluster.nodes)

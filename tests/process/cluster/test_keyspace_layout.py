@@ -3,9 +3,8 @@ import json
 import os
 import re
 import shutil
-import subprocess
 
-from harness import BINARY, CALM, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import spread
 from resp import as_map
 from support.backups import back_up, rescue, restore, tool
@@ -185,42 +184,3 @@ def test_directories_of_earlier_releases_stay_sharded():
             del node.env['KEYSPACE']
             cluster.start()
             assert layout_of(node) == 'sharded' and len(groups_of_keys(speaker(node))) > 1
-
-
-def test_a_cluster_created_with_an_earlier_release_is_sharded():
-    old = released('a027c02')
-    for at in (0, -1):  # The node with the lower ID opens a link, so both directions are covered.
-        with Cluster(3, start=False) as cluster:
-            older = cluster.all[at]
-            older.program = old
-            cluster.start()
-            write(older)
-            for node in cluster.all:
-                check_written(node)
-            older.kill()
-            older.program = BINARY
-            cluster.start()
-            assert layouts_of(cluster) == {'sharded'}
-            check_written(older)
-
-
-def test_an_earlier_release_never_serves_in_a_single_cluster():
-    needs_raft('it restores one node only; test_backup_pbft covers PBFT')
-    old = released('a027c02')
-    with Cluster(3, env={'REQUEST_TIMEOUT': '1000'}) as cluster, Cluster(1, start=False) as new:
-        write(cluster.nodes[0])
-        path = os.path.join(cluster.base, 'backup')
-        back_up(cluster, path)
-        assert subprocess.run([old, 'restore', path], env=new.nodes[0].env, capture_output=True, check=False).returncode == EXIT_DATA
-
-        node = cluster.nodes[1]
-        node.kill()
-        assert node.start(old).wait() == EXIT_DATA
-        shutil.rmtree(node.data)
-        node.start(old)
-        wait_for('the reason in a log', lambda: any('its KEYSPACE differs' in each.log() for each in cluster.nodes))
-        with node.client() as client:
-            expect_error('NOQUORUM NOREPLICAS LOADING', client.cmd, 'GET', NAMES[0])
-        node.kill()
-        cluster.start()
-        check_written(node)

@@ -3,7 +3,7 @@ import os
 import random
 import tempfile
 
-from harness import Cluster, blocked, cluster_version, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import FLOOR, Cluster, blocked, cluster_version, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, as_map, encode
 from streams_compare import Redis
 from support.backups import back_up, rescue, restore
@@ -238,7 +238,7 @@ def test_a_cluster_is_not_created_until_its_nodes_agree_on_streams_with():
         odd.kill()
         odd.env.update(WITH_CACHE)
         cluster.start()
-        assert cluster_version(odd) >= 9
+        assert cluster_version(odd) >= FLOOR
 
 
 # --- Job queues

@@ -1,8 +1,8 @@
 """NODE_TYPE: a cluster with three nodes of each type, clusters with a single type, and changing a node's type."""
-from harness import PBFT, Cluster, acquire, expect_error, needs_raft, released, retry, wait_for
+from harness import PBFT, Cluster, acquire, expect_error, needs_raft, retry, wait_for
 from resp import as_map
 from support.growth import newcomers
-from support.layouts import check, fill, not_upgraded, typed, types_of
+from support.layouts import check, fill, typed, types_of
 from test_cli import synaxis
 from traits import traits
 
@@ -60,48 +60,6 @@ def test_nine_nodes_serve_their_type_and_forward_the_rest():
         cluster.start()
         for name in ('lock1', 'queue4', 'cache9'):
             check(node_of(cluster, name), token)
-
-
-def test_separate_types_keep_the_older_paths_for_expiry_times_and_scripts():
-    """Until the cluster is upgraded, these commands run in src/nodes/legacy/."""
-    needs_raft('all nodes serve the same')
-    with not_upgraded(released('68e3423'), {'n1': 'queue_node', 'n2': 'cache_node'}) as cluster, cluster.nodes[1].client() as client:
-        retry(client.cmd, 'SET', 'kept', 'v')
-        retry(client.cmd, 'SET', 'expiring', 'v', 'EXAT', 4000000000)
-        assert [retry(client.cmd, 'EXPIRETIME', key) for key in ('kept', 'absent')] == [-1, -2]
-        assert abs(client.cmd('EXPIRETIME', 'expiring') - 4000000000) < 60
-        assert abs(client.cmd('PEXPIRETIME', 'expiring') - 4000000000000) < 60000
-        retry(client.cmd, 'XADD', 'stream', '1-1', 'f', 'v')
-        assert client.cmd('EXPIRETIME', 'stream') == -1
-        sha = client.cmd('SCRIPT', 'LOAD', "return redis.call('EXISTS', KEYS[1])")
-        assert client.cmd('EVALSHA', sha, 1, 'kept') == 1
-        client.cmd('SCRIPT', 'FLUSH')
-        expect_error('NOSCRIPT', client.cmd, 'EVALSHA', sha, 1, 'kept')
-
-
-def test_separate_types_refuse_engine_commands_until_the_upgrade_and_report_partial_key_counts():
-    needs_raft('all nodes serve the same')
-    with not_upgraded(released('68e3423'), {'n1': 'queue_node', 'n2': 'cache_node'}, env={'GROUPS': '2'}) as cluster:
-        with cluster.nodes[0].client() as client:
-            retry(client.cmd, 'SET', 'k', 'v')
-            for command in (('HSET', 'h', 'f', 'v'), ('PUBLISH', 'news', 'x')):
-                text = expect_error('NOSERVICE', client.cmd, *command)
-                assert 'cluster version 9' in text and 'CLUSTER.UPGRADE' in text, text
-            client.cmd('MULTI')
-            expect_error('NOSERVICE', client.cmd, 'HSET', 'h', 'f', 'v')
-            client.cmd('DISCARD')
-            for command in (('SUBSCRIBE', 'news'), ('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')):
-                assert 'cluster version 9' in expect_error('ERR', client.cmd, *command)
-            assert client.cmd('INFO', 'keyspace').split()[2:] == ['keyspace_partial:counted_groups=1,total_groups=2,see=DBSIZE']
-            assert client.cmd('DBSIZE') == 1
-
-
-def test_separate_types_answer_noservice_below_version_8_too():
-    needs_raft('all nodes serve the same')
-    with not_upgraded(released('a027c02'), {'n1': 'queue_node', 'n2': 'cache_node'}) as cluster, cluster.nodes[0].client() as client:
-        retry(client.cmd, 'SET', 'k', 'v')
-        expect_error('NOSERVICE', client.cmd, 'HSET', 'h', 'f', 'v')
-        expect_error('NOSERVICE', client.cmd, 'PUBLISH', 'news', 'x')
 
 
 def test_info_keyspace_says_when_the_node_has_no_replica_of_the_keys():

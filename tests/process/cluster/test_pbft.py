@@ -8,7 +8,7 @@ import threading
 import time
 
 from faults import Faults
-from harness import BINARY, CALM, HEAVY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, HEAVY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, retry, wait_for, wait_raised
 from resp import as_map
 from support.pbft import LIAR
 from traits import traits
@@ -240,45 +240,6 @@ def test_a_replica_that_timed_out_alone_votes_again():
         wait_for('all four to be active in one view',
                  lambda: {(s['active'], s['view']) for s in map(state, cluster.all)} == {(1, state(first)['view'])})
         works_everywhere(cluster, 'ready')
-
-
-@traits(tier='full')
-def test_a_replica_left_alone_by_the_released_program_is_reported_and_rejoins():
-    """The older primary never resigns for a lone replica, so that replica waits until the primary is upgraded too."""
-    earlier = released('a027c02')
-    with Cluster(4, pbft=True, env={**CALM, 'REQUEST_TIMEOUT': '60000'}, start=False) as cluster:
-        for node in cluster.all:
-            node.start(earlier)
-        cluster.wait_ready()
-        wait_raised(cluster)
-        works_everywhere(cluster, 'released')
-        first = primary(cluster)
-        alone, *others = [node for node in cluster.all if node is not first]
-
-        def status(*options):
-            return subprocess.run([BINARY, 'status', '--nodes', f'127.0.0.1:{first.resp}', *first.tls_options(), *options],
-                                  capture_output=True, text=True, check=False)
-
-        for node in (first, *others):
-            node.signal(signal.SIGSTOP)
-        with alone.client() as client:
-            client.send(b'SET a 1\r\n')
-            wait_for('it to leave its view', lambda: state(alone)['primary'] is None)
-        for node in (first, *others):
-            node.signal(signal.SIGCONT)
-        alone.terminate(30)  # Unlike a kill, this lets the new view reach its disk.
-        alone.start()
-        cluster.wait_ready()
-        works_everywhere(cluster, 'mixed')
-        if len({state(node)['view'] for node in cluster.all}) == 1:
-            raise Skip('the other replicas timed out too')
-        wait_for('the verdict', lambda: re.match(f'DEGRADED.*{alone.name} waits for a view', status().stdout))
-        refusal = f'no: .*{alone.name} is waiting for a view'
-        wait_for('the refusal', lambda: re.match(refusal, status('--can-stop', others[0].name).stdout))
-
-        first.kill()
-        first.start()
-        wait_for('all four to vote', lambda: status().stdout.startswith('OK'))
 
 
 def test_a_primary_with_a_fast_clock_expires_no_key_early():

@@ -236,7 +236,7 @@ def test_what_the_released_program_stored_opens():
         with node.client() as client:
             token = acquire(client, 'job', 'OWNER', 'w1', 'TTL', 600000)['token']
             retry(client.cmd, 'XADD', 'orders', '1-1', 'f', 'v')
-        for turn, program in enumerate((None, earlier, None)):  # Upgrade the node, roll it back, and upgrade it again.
+        for turn, program in enumerate((None, released(), None)):  # Upgrade the node, go back to the last release, and upgrade it again.
             write(node, 'turn', turn)
             node.kill()
             node.start(program)

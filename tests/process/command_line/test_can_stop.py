@@ -56,7 +56,6 @@ def test_a_single_node_may_not_stop():
 
 @traits(tier='full')
 def test_versions_of_all_nodes():
-    needs_raft('there is no earlier release with it')
     needs_one_program('this test has its own')
     old = released()
     with Cluster(3, start=False) as cluster:

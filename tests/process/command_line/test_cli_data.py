@@ -5,7 +5,7 @@ import signal
 import subprocess
 import time
 
-from harness import BINARY, CALM, SLOW, Cluster, acquire, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, SLOW, Cluster, acquire, expect_error, needs_raft, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from queue_help import spread
 from resp import as_map
@@ -102,18 +102,6 @@ def test_queues_are_listed_and_purged():
         assert figures(cluster) == {'orders': [0, 2, 0, 0, 0], 'audit': [0, 0, None, 0, 0], 'log': [0, 0, None, 0, 0]}
         output(cluster, 'queue', 'publish', 'orders', 'after')
         assert output(cluster, 'queue', 'consume', 'orders', '-g', 'slow', '--consumer', 'c', '--count', 1) == 'after\n'
-
-
-@traits(tier='full')
-def test_an_older_cluster_refuses_a_purge():
-    needs_raft('one node is enough')
-    with Cluster(1, start=False) as cluster:
-        cluster.nodes[0].start(released())
-        cluster.wait_ready()
-        output(cluster, 'queue', 'publish', 'orders', 'kept')
-        done = synaxis(cluster, 'queue', 'purge', 'orders', '--yes')
-        assert done.returncode == 1 and 'QUEUE.PURGE' in done.stderr and figures(cluster)['orders'][0] == 1, done
-        assert 'release may be too old' in done.stderr, done
 
 
 def test_new_topics_are_reported_and_keys_are_listed():

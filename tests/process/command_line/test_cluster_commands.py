@@ -146,30 +146,16 @@ def upgrade_from(release, cluster):
 def test_upgrade_waits_for_the_nodes_with_an_older_program():
     needs_raft('the next test covers it')
     needs_one_program('this test has its own')
-    for commit in ('3d04532', 'a027c02'):
-        with Cluster(3, start=False) as cluster:
-            upgrade_from(released(commit), cluster)
+    with Cluster(3, start=False) as cluster:
+        upgrade_from(released(), cluster)
 
 
 def test_under_pbft_only_upgrade_applies():
     needs_one_program('this test has its own')
     with Cluster(4, pbft=True, start=False) as cluster:
-        upgrade_from(released('a027c02'), cluster)
+        upgrade_from(released(), cluster)
         for words in (('add', 'n5@127.0.0.1:1'), ('remove', 'n1'), ('transfer', '0', 'n2')):
             fails(cluster.all, 1, 'the members are fixed', *words, '--wait')
-
-
-def test_against_an_older_release():
-    needs_raft('its members are fixed')
-    needs_one_program('this test has its own')
-    with Cluster(4, start=False) as cluster:
-        for node in cluster.all:
-            node.start(released('a027c02'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        fails(cluster.all, 1, 'needs release 0.6.0', 'add', 'n5@127.0.0.1:1', '--wait')
-        assert result(cluster.all, 'remove', 'n4', '--wait')['done']
-        assert all('n4' not in group for group in replicas_by_leaders(cluster.all))
 
 
 @traits(tier='default')
@@ -190,25 +176,3 @@ def test_add_waits_until_the_node_serves_something():
         assert types_of(first)['n3'] == 'queue_node,cache_node'
         assert {'n2': 'voter', 'n3': 'voter'} in replicas_by_leaders(cluster.all)
         assert result([first], 'remove', 'n2', '--wait')['done']
-
-
-def test_remove_when_the_members_do_not_report_former_members():
-    needs_raft('its members are fixed')
-    needs_one_program('this test has its own')
-    old = released('a027c02')
-    with Cluster(3, start=False) as cluster:
-        rest = cluster.all[:2]
-        for node in cluster.all:
-            node.start(old)
-        cluster.wait_ready()
-        wait_raised(cluster)
-        # The replicas stay on n3 until n4 starts.
-        new, = newcomers(cluster, ['n4'])
-        assert result(rest, 'add', f'n4@127.0.0.1:{new.peer}')['changed']
-        assert result(rest, 'remove', 'n3')['changed']
-        with Waiting(rest, 'remove', 'n3') as removing:
-            removing.reports('n3 was removed, but still has a replica')
-            fails(rest, 1, 'n33 is not a member', 'remove', 'n33', '--wait')
-            new.start(old)
-            assert 'it can be stopped' in removing.result()
-        fails(rest, 1, 'If n3 was removed earlier, it has no replicas left', 'remove', 'n3', '--wait')

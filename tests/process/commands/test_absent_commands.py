@@ -1,10 +1,9 @@
 """Tests the errors of the Redis commands that Synaxis leaves out, and ACL rules that name them."""
 import os
 
-from harness import Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import Cluster, expect_error, retry, wait_for, wait_raised
 from resp import Client, RespError
 from streams_compare import Redis
-from support.keyspace import check_redissons_probe
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -66,48 +65,3 @@ def test_acl_rules_may_name_everything_that_redis_has():
             except RespError:
                 refused.append(name)
         assert not refused, sorted(refused)
-
-
-@traits(tier='full')
-def test_scripts_of_version_8_get_the_errors_of_its_release():
-    needs_one_program('the test chooses the releases itself')
-    needs_raft('the version rises by itself')
-    lines = [*'PFADD PFDEBUG GEOSEARCH HGETEX MSETEX DUMP MIGRATE WAITAOF BGSAVE'.split(), 'BITCOUNT k x', 'BITPOS k 1 x']
-
-    def errors(node):
-        with node.client() as client:
-            return [retry(client.cmd, 'EVAL', 'return cjson.encode(redis.pcall(unpack(ARGV)))', 0, *line.split()) for line in lines]
-
-    with Cluster(1, start=False) as cluster:
-        node = cluster.nodes[0]
-        node.start(released('68e3423'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        expected = errors(node)
-        node.terminate()
-        cluster.start()
-        assert errors(node) == expected
-        check_redissons_probe(node)
-
-
-@traits(tier='full')
-def test_an_older_node_follows_rules_that_name_absent_commands():
-    needs_one_program('the test chooses the releases itself')
-    needs_raft('the rules are stored in the same way')
-    with Cluster(3, start=False) as cluster:
-        older, newer = cluster.nodes[:2]
-        for node in cluster.nodes:
-            node.start(released('a027c02'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        newer.terminate()
-        cluster.start()
-        with newer.client() as writer, older.client() as reader:
-            assert retry(writer.cmd, 'ACL', 'SETUSER', 'app', 'on', 'nopass', '~*', '+get', *RULES) == 'OK'
-            wait_for('the older node to know the user', lambda: 'app' in retry(reader.cmd, 'ACL', 'USERS'))
-            assert retry(reader.cmd, 'ACL', 'SETUSER', 'app', '+strlen') == 'OK'
-            wait_for('equal users', lambda: retry(writer.cmd, 'ACL', 'LIST') == retry(reader.cmd, 'ACL', 'LIST'))
-            assert ' '.join(RULES).lower() in ' '.join(reader.cmd('ACL', 'LIST'))
-            assert retry(reader.cmd, 'AUTH', 'app', 'any') == 'OK'
-            assert retry(reader.cmd, 'GET', 'k') is None
-            expect_error('NOPERM', reader.cmd, 'SET', 'k', 'v')

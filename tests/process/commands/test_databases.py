@@ -7,7 +7,7 @@ import streams_script
 import test_cache
 import test_streams
 from cache_script import SCENARIOS
-from harness import BESIDE_LEGACY, BINARY, CALM, PBFT, ROOT, SLOW, Cluster, Skip, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, PBFT, ROOT, SLOW, Cluster, Skip, expect_error, needs_raft, retry, wait_for, wait_raised
 from openapi import Checked
 from resp import as_map, encode
 from streams_compare import Redis, steps_of
@@ -174,7 +174,7 @@ def test_name_length_errors_exclude_the_database_prefix():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = in_database(cluster.nodes[0], 12)
-        most = 1017 if BESIDE_LEGACY else 16384
+        most = 16384
         assert client.cmd('SET', 'x' * most, 1) == 'OK'
         assert expect_error('ERR', client.cmd, 'SET', 'x' * (most + 1), 1) == f'ERR the key has {most + 1} bytes, the most is {most}'
         assert expect_error('LIMIT', client.cmd, 'LOCK.INFO', 'x' * 1018) == 'LIMIT the resource must have between 1 and 1017 bytes, not 1018'
@@ -366,30 +366,6 @@ def test_a_database_outlives_its_leader():
             if node is not leader:
                 assert retry(client.cmd, 'MGET', 'any', 'name', timeout=60) == ['1', '2'] and retry(client.cmd, 'RENAME', 'any', 'any', timeout=60) == 'OK'
                 assert retry(client.cmd, 'LOCK.CHECK', 'job', lock['token'], timeout=60) == 1 and retry(client.cmd, 'DBSIZE', timeout=60) == 2
-
-
-@traits(tier='full')
-def test_databases_wait_for_the_clusters_version():
-    """SELECT needs an upgraded cluster, because an older node would apply FLUSHDB as FLUSHALL."""
-    needs_raft('the earlier release does not speak it')
-    old = released()
-    with Cluster(3, env=CALM, start=False) as cluster:
-        for node in cluster.nodes:
-            node.start(old)
-        cluster.wait_ready()
-        with cluster.nodes[0].client() as client:
-            retry(client.cmd, 'SET', 'old', 'data')
-        for node in cluster.nodes:
-            assert node.terminate() == 0
-            node.start(BINARY)
-            cluster.wait_ready()
-        with cluster.nodes[0].client() as client:
-            assert 'CLUSTER.UPGRADE' in expect_error('LOADING', client.cmd, 'SELECT', 1) and client.cmd('SELECT', 0) == 'OK'
-            assert client.cmd('KEYS', '*') == ['old'] and client.cmd('DBSIZE') == 1
-            wait_for('the cluster to be raised', lambda: client.cmd('CLUSTER.UPGRADE') == 'OK')
-            wait_raised(cluster)
-            assert client.cmd('SELECT', 1) == 'OK' and client.cmd('GET', 'old') is None and client.cmd('FLUSHDB') == 'OK'
-            assert client.cmd('SELECT', 0) == 'OK' and client.cmd('GET', 'old') == 'data'
 
 
 def test_http_selects_a_database_with_the_db_parameter():

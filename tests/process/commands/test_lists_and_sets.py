@@ -3,9 +3,8 @@ CLIENT TRACKING and write-back. test_random_commands.py compares their replies w
 import collections
 import contextlib
 
-from harness import CALM, SLOW, Cluster, expect_error, needs_raft, released, wait_raised
+from harness import CALM, SLOW, Cluster, expect_error, needs_raft, wait_raised
 from resp import RespError, as_map, text
-from support.layouts import not_upgraded
 from test_cache_coherence import BACK
 from traits import traits
 
@@ -139,20 +138,6 @@ def test_keys_of_several_groups_are_refused():
             expect_error('CROSSGROUP', client.cmd, 'EVAL', CALL, 1, '{a}l', *words)
         client.cmd('SET', '{a}' + far, 'near')
         assert client.cmd('SORT', '{a}l', 'ALPHA', 'GET', '{a}*') == ['near'] and client.cmd('EXISTS', far) == 0
-
-
-@traits(tier='full')
-def test_a_cluster_without_the_engine_refuses_the_commands():
-    needs_raft('all nodes have the same NODE_TYPE')
-    with not_upgraded(released('68e3423'), {'c': 'cache_node', 'q': 'queue_node'}) as cluster, cluster.nodes[0].client() as client:
-        for words in (['LPUSH', 'k', 1], ['SMEMBERS', 'k'], ['BITFIELD', 'k', 'SET', 'u8', 0, 1], ['SORT', 'k'], ['HGET', 'k', 1], ['ZADD', 'k', 1, 1]):
-            assert 'cluster version 9' in expect_error('NOSERVICE', client.cmd, *words)
-            expect_error('ERR', client.cmd, 'EVAL', CALL, 1, 'k', *words)
-            client.cmd('MULTI')
-            assert client.cmd('SET', 'k', 1) == 'QUEUED'
-            assert 'cluster version 9' in expect_error('NOSERVICE', client.cmd, *words)
-            expect_error('EXECABORT', client.cmd, 'EXEC')
-        assert client.cmd('EXISTS', 'k') == 0
 
 
 def test_sort_patterns_stay_in_their_database():

@@ -164,7 +164,6 @@ def test_pipelines_keep_their_order_if_a_new_leader_refuses_the_first():
                 locker.send(encode('LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'TTL', HOUR_MS))
                 consumer.send(encode('QUEUE.NACK', 'jobs', 'GROUP', 'g', receipt))
 
-            producer.cmd('BLPOP', 'nothing', 1.1)  # For a second after it has resent a write, 0.8.0 sends one at a time.
             proxy.set(node.name, former.name, hold=True)
             send_rivals()
             send_ballast(producer)
@@ -235,7 +234,6 @@ def test_a_claim_does_not_pass_a_give_back_that_a_new_leader_refuses():
         with node.client(timeout=60) as consumer, node.client(timeout=60) as producer:
             hold_a_give_back(proxy, former, node, consumer)
             ask(former, 'QUEUE.PUBLISH', 'jobs', 'later')
-            time.sleep(1.1)  # For a second after it has resent a write, 0.8.0 sends one at a time.
             send_ballast(producer)
             consumer.send(encode(*CONSUME, 'BLOCK', HOUR_MS))
             change_leader(proxy, former, node, successor)

@@ -8,7 +8,7 @@ import subprocess
 
 from deployment.control_plane import ControlPlane
 from deployment.test_chart import CHOICES
-from harness import BINARY, ROOT, SLOW, released, retry, wait_for
+from harness import BINARY, FLOOR, ROOT, SLOW, released, retry, wait_for
 from resp import Client, as_map
 from traits import traits
 
@@ -108,13 +108,13 @@ class Deployment(ControlPlane):
     def install_released_manifests(self, *flags):
         self.kubectl('apply', *flags, '-f', RELEASED_MANIFESTS)
         self.wait_ready()
-        wait_for('cluster version 6', lambda: self.cluster_version() == 6)
+        wait_for("the release's cluster version", lambda: self.cluster_version() == FLOOR)
         self.write_keys()
 
 
 def test_released_manifests_lose_the_majority_in_a_rolling_update():
     """This is the failure that the upgrade job exists for. It also shows that the stand-in kubelet would reveal it."""
-    with Deployment({'synaxis:latest': released('a027c02')}) as cluster:
+    with Deployment({'synaxis:latest': released()}) as cluster:
         cluster.install_released_manifests()
         cluster.break_pod('synaxis-0')
         cluster.kubectl('set', 'image', 'statefulset/synaxis', 'synaxis=synaxis:next')
@@ -122,13 +122,13 @@ def test_released_manifests_lose_the_majority_in_a_rolling_update():
 
 
 def test_a_released_cluster_is_upgraded_with_the_plain_manifests_and_adopted_by_helm():
-    with Deployment({'synaxis:latest': released('a027c02')}) as cluster:
+    with Deployment({'synaxis:latest': released()}) as cluster:
         cluster.install_released_manifests()
         cluster.break_pod('synaxis-0')
         cluster.kubectl('apply', '-f', PLAIN)
         cluster.run_plain_upgrade()
         job = cluster.wait_for_job_log('waiting: synaxis-0 is not running')
-        assert cluster.take_stopped() == ['synaxis-0'] and cluster.cluster_version() == 6
+        assert cluster.take_stopped() == ['synaxis-0'] and cluster.cluster_version() == FLOOR
         cluster.write_keys()
 
         # The job's pod dies, and Kubernetes starts another.
@@ -137,7 +137,7 @@ def test_a_released_cluster_is_upgraded_with_the_plain_manifests_and_adopted_by_
         cluster.kubelet.broken.clear()
         cluster.wait_for_job('synaxis-upgrade')
         assert cluster.take_stopped() == ['synaxis-2', 'synaxis-1'] and cluster.images_of_nodes() == [IMAGE] * 3
-        assert cluster.cluster_version() == as_map(cluster.command('CLUSTER.NODES')[0])['newest_version'] > 6
+        assert cluster.cluster_version() == as_map(cluster.command('CLUSTER.NODES')[0])['newest_version'] > FLOOR
         cluster.check_keys()
         assert '3 of 3 nodes up' in cluster.kubelet.pod('synaxis-0').execute('synaxis', 'status').stdout
 
@@ -185,7 +185,7 @@ def test_a_failed_upgrade_takes_one_pod_at_most_and_can_be_rolled_back():
 
 
 def test_an_image_that_never_starts_takes_one_pod_and_can_be_taken_back():
-    with Deployment({'synaxis:latest': released('a027c02')}) as cluster:
+    with Deployment({'synaxis:latest': released()}) as cluster:
         cluster.install_released_manifests('--server-side')
         cluster.kubectl('patch', 'statefulset/synaxis', '-p', '{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}')
         cluster.kubectl('apply', '--server-side', '--force-conflicts', '-f', PLAIN)
@@ -206,7 +206,7 @@ def test_an_image_that_never_starts_takes_one_pod_and_can_be_taken_back():
         cluster.kubectl('set', 'image', 'statefulset/synaxis', f'synaxis={IMAGE}')
         cluster.run_plain_upgrade(finalize='false')
         cluster.wait_for_job('synaxis-upgrade')
-        assert cluster.images_of_nodes() == [IMAGE] * 3 and cluster.cluster_version() == 6
+        assert cluster.images_of_nodes() == [IMAGE] * 3 and cluster.cluster_version() == FLOOR
 
 
 def test_the_upgrade_waits_for_a_pod_that_is_ready_but_behind():

@@ -8,6 +8,7 @@ from harness import BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_
 from resp import as_map
 from support.deployment import Hosts, host_cluster
 from support.redis_state import RedisState
+from support.upgrades import replace_all
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -184,7 +185,7 @@ def test_a_released_cluster_keeps_its_names():
     """The earlier release named the hosts n1, n2 and n3. Those names stay if NODE_ID is a host name or unset."""
     needs_raft('there is no earlier release with it')
     needs_one_program('this test has its own')
-    hosts, names, old = Hosts(), ['lock-1', 'lock-2', 'lock-3'], released()
+    hosts, names, old = Hosts(), ['lock-1', 'lock-2', 'lock-3'], released('3d04532')
     with host_cluster(names) as cluster:
         hosts.place(cluster.nodes, names)
         for place, node in enumerate(cluster.nodes):
@@ -194,7 +195,7 @@ def test_a_released_cluster_keeps_its_names():
         lock = acquire(cluster.nodes[0].client(), 'held', 'OWNER', 'a', 'TTL', '600000')
         cluster.nodes[1].env['NODE_ID'] = 'lock-2'
         del cluster.nodes[2].env['NODE_ID']
-        start_again(cluster)
+        replace_all(cluster)
         assert names_of(cluster.nodes[1]) == ['n1', 'n2', 'n3']
         assert 'this data directory is that of node n2' in cluster.nodes[1].log(), cluster.nodes[1].log()
         assert acquire(cluster.nodes[2].client(), 'held', 'OWNER', 'a', 'TTL', '600000')['token'] == lock['token']

@@ -3,7 +3,7 @@ import contextlib
 import json
 import re
 
-from harness import Node, expect_error, free_port, released, tls_settings, wait_for, wait_raised
+from harness import Node, expect_error, free_port, tls_settings, wait_for, wait_raised
 from resp import encode
 from support.gateways import FrameRelay, GatewayCluster, behind_gateways
 from support.monitoring import RULES, Prometheus, as_grafana, dashboards
@@ -87,23 +87,6 @@ def test_members_show_the_certificates_and_consumers_of_gateways() -> None:
             wait_for('one consumer', lambda: member.metric('synaxis_queue_waiting') + member.metric('synaxis_gateway_queue_waiting') == 1)
         gateway.kill()
         wait_for('the certificate to be forgotten', lambda: total([member], expiry, '') == 0)
-
-
-@traits(tier='extended')
-def test_requests_go_to_the_members_that_can_count_them() -> None:
-    old = released('5c298e9')
-    with GatewayCluster(3, start=False) as cluster:
-        for member in cluster.all[1:]:
-            member.start(old)
-        cluster.start()
-        new = cluster.all[0]
-        wait_for('gateways to be admitted', lambda: new.metric('synaxis_cluster_version{') >= 10)
-        read(cluster.gateway(old), 3)
-        gateway = cluster.gateway()
-        wait_for('a poll', lambda: gateway.metric('synaxis_reports_to_members') == 1)
-        read(gateway, 50)
-        wait_for('the reads', lambda: reads(new) == 50)
-        assert [node.refused('forward') + node.refused('peer') for node in cluster.all + cluster.gateways] == [0] * 5
 
 
 @traits(tier='full')

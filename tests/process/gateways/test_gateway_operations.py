@@ -4,10 +4,10 @@ import re
 import signal
 import subprocess
 
-from harness import BINARY, Node, expect_error, released, retry, wait_for, wait_raised
+from harness import BINARY, Node, expect_error, retry, wait_for, wait_raised
 from resp import Client, RespError
 from support.gateway_links import ProxiedGatewayCluster
-from support.gateways import GatewayCluster, behind_gateways
+from support.gateways import behind_gateways
 from support.monitoring import RULES, Prometheus, as_grafana, dashboards
 from traits import traits
 
@@ -174,28 +174,6 @@ def test_a_broken_link_is_reported_unless_its_member_is_down() -> None:
             wait_for('a kill over that link', lambda: not is_open(client))
         last.kill()
         wait_for('the report to end', lambda: first.metric('synaxis_gateway_broken_links') == 0)
-
-
-@traits(tier='full')
-def test_figures_that_an_old_release_lacks_are_not_shown_as_zero() -> None:
-    old = released('0f1b047')
-    with GatewayCluster(3, start=False) as cluster:
-        for member in cluster.all:
-            member.start(old)
-        cluster.wait_ready()
-        first = cluster.all[0]
-        wait_for('the version', lambda: info(first)['cluster_version'] == '10')
-        shown = info(cluster.gateway())
-        assert 'keyspace_partial' in shown and not {'used_memory_dataset', 'evicted_keys'} & shown.keys()
-        assert json.loads(status(first, '--json'))['gateways_failed_requests'] is None
-        first.terminate()
-        cluster.start()
-        cluster.gateway(old)
-        wait_for('the old gateway', lambda: any(line.endswith('release=0.8.0,old_secret=0') for line in info(first).values()))
-        wait_for('the status', lambda: 'Not reporting their failures and links: 1' in status(first))
-        with first.client() as admin:
-            admin.cmd('CLIENT', 'KILL', 'USER', 'default')
-        wait_for('the warning', lambda: 'run it at gateway2' in first.log())
 
 
 @traits(tier='full')

@@ -1,17 +1,16 @@
-"""Tests gateways and members of different releases together. Release 0f1b047 was the first with gateways."""
+"""Tests gateways and members of different releases together."""
 import contextlib
 from collections.abc import Iterator
 
-from harness import BINARY, RELEASE_VERSIONS, Node, acquire, cluster_version, needs_raft, released, wait_for, wait_raised
+from harness import BINARY, FLOOR, Node, acquire, cluster_version, needs_raft, released, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.blocking import info
-from support.gateway_links import ProxiedGatewayCluster
 from support.gateways import GatewayCluster
 from support.status import run
 from support.upgrades import start_as, stop
 from traits import traits
 
-TRAITS = traits(tier='full')
+TRAITS = traits(tier='extended')
 
 SECRET = {'GATEWAY_SECRET': 'a secret of the gateways, which is long enough'}
 SETTINGS = {'GROUPS': '2', 'REQUEST_TIMEOUT': '30s', **SECRET}
@@ -49,10 +48,10 @@ class Application:
         assert self.writer.cmd('GET', name) == number
 
 
-def start_old_members(cluster: GatewayCluster, release: str) -> str:
-    """Starts the members as an earlier release, and returns its program."""
+def start_old_members(cluster: GatewayCluster) -> str:
+    """Starts the members as the last release, and returns its program."""
     needs_raft('there are no gateways')
-    old: str = released(release)
+    old: str = released()
     start_as(cluster, old)
     wait_raised(cluster)
     return old
@@ -71,9 +70,9 @@ def try_upgrade(member: Node) -> str:
             return str(error)
 
 
-def serve_through_an_upgrade_and_a_rollback(release: str) -> None:
+def test_gateways_serve_through_an_upgrade_and_a_rollback() -> None:
     with GatewayCluster(3, SETTINGS, start=False) as cluster:
-        old = start_old_members(cluster, release)
+        old = start_old_members(cluster)
         at_old, at_new = (Application(cluster.gateway(binary, **SECRET)) for binary in (old, BINARY))
         with at_old.waiting(), at_new.waiting():
             assert info(at_new.gateway, 'memory', 'used_memory')
@@ -88,56 +87,19 @@ def serve_through_an_upgrade_and_a_rollback(release: str) -> None:
         assert [node.refused('forward') for node in cluster.nodes if node.alive()] == [0, 0]
 
 
-def test_gateways_serve_through_an_upgrade_from_version_10_and_a_rollback() -> None:
-    serve_through_an_upgrade_and_a_rollback('0f1b047')
-
-
-def test_gateways_serve_through_an_upgrade_from_version_11_and_a_rollback() -> None:
-    serve_through_an_upgrade_and_a_rollback('5c298e9')
-
-
-@traits(tier='extended')
-def test_gateways_serve_through_an_upgrade_from_version_12_and_a_rollback() -> None:
-    serve_through_an_upgrade_and_a_rollback('d033241')
-
-
-def wait_for_an_old_gateway(release: str) -> None:
+def test_the_cluster_version_waits_for_an_old_gateway() -> None:
     with GatewayCluster(1, SETTINGS, start=False) as cluster:
-        old, member = start_old_members(cluster, release), cluster.nodes[0]
+        old, member = start_old_members(cluster), cluster.nodes[0]
         restart(cluster, member, BINARY)
         at_old, at_new = (Application(cluster.gateway(binary, **SECRET)) for binary in (old, BINARY))
         with at_old.waiting():
             assert f'upgrade them first: {at_old.name}' in try_upgrade(member)
             checked = run([member], 'cluster', 'upgrade', '--check')
             assert checked.returncode == 1 and f'gateway {at_old.name} does not yet support' in checked.stderr, checked
-            assert cluster_version(member) == RELEASE_VERSIONS[release]
+            assert cluster_version(member) == FLOOR
         with at_new.waiting():
             at_old.gateway.kill()
             wait_for('the check to pass', lambda: run([member], 'cluster', 'upgrade', '--check').returncode == 0, 60)
             wait_for('the version to rise', lambda: try_upgrade(member) == 'OK', 60)
         refused = cluster.start_gateway(old, **SECRET)
         wait_for('the refusal', lambda: 'upgrade the gateway' in refused.log())
-
-
-def test_the_cluster_version_waits_for_a_gateway_of_version_10() -> None:
-    wait_for_an_old_gateway('0f1b047')
-
-
-def test_the_cluster_version_waits_for_a_gateway_of_version_11() -> None:
-    wait_for_an_old_gateway('5c298e9')
-
-
-@traits(tier='extended')
-def test_the_cluster_version_waits_for_a_gateway_of_version_12() -> None:
-    wait_for_an_old_gateway('d033241')
-
-
-def test_a_new_gateway_recovers_from_a_broken_link_to_old_members() -> None:
-    """Members of release 0.8.0 cannot relay, so the clients wait until the link is repaired."""
-    with ProxiedGatewayCluster(3, SETTINGS, start=False) as cluster:
-        start_old_members(cluster, '0f1b047')
-        application, leader = Application(cluster.gateway(**SECRET)), cluster.preferred_leader()
-        with application.waiting():
-            cluster.break_link(application.gateway, leader)
-            wait_for('the link to be lost', lambda: f'lost the link with {leader.name}' in application.gateway.log())
-            cluster.proxy.heal()

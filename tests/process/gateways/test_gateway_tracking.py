@@ -5,10 +5,10 @@ import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
 
-from harness import BINARY, SLOW, Node, expect_error, needs_raft, released, wait_for
+from harness import SLOW, Node, expect_error, wait_for
 from resp import Client, encode
 from support.blocking import info
-from support.gateways import GatewayCluster, behind_gateways
+from support.gateways import behind_gateways
 from support.recent_python import recent_python
 from test_drivers import node_modules, run
 from traits import traits
@@ -294,15 +294,3 @@ def test_the_id_of_another_process_names_no_client() -> None:
         assert client.cmd('CLIENT', 'KILL', 'ID', foreign, 'SKIPME', 'no') == 0
         for stranger in strangers:
             stranger.close()
-
-
-@traits(tier='full')
-def test_nothing_stays_cached_under_a_leader_without_a_change_log() -> None:
-    needs_raft('PBFT has no gateways')
-    with GatewayCluster(1, {'REQUEST_TIMEOUT': '30000'}, start=False) as cluster:
-        cluster.nodes[0].start(released('0f1b047'))
-        cluster.wait_ready()
-        gateway = cluster.gateway(BINARY)
-        with tracking(gateway) as client, gateway.client(proto=3, timeout=PATIENCE_S) as listener:
-            assert client.cmd('GET', 'k') is None and client.read_push(PATIENCE_S) == NULL
-            assert 'connect to a member' in expect_error('ERR', listener.cmd, 'CLIENT', 'TRACKING', 'ON', 'BCAST')

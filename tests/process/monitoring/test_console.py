@@ -61,13 +61,11 @@ def test_switching_between_hosts():
 
 
 class UpgradingCluster(Cluster):
-    """A cluster of an earlier release whose first node has been upgraded."""
-
-    release = 'a027c02'
+    """A cluster of the last release whose first node has been upgraded."""
 
     def start(self):
         for node in self.all:
-            node.start(released(self.release))
+            node.start(released())
         self.wait_ready()
         wait_raised(self)
         self.all[0].terminate()
@@ -102,20 +100,6 @@ def test_tasks_and_retries():
 
 def test_a_thousand_topics():
     browse('topics_many.mjs', raised_cluster, sharded=True)
-
-
-def test_a_topic_at_version_10():
-    class FromVersion10(UpgradingCluster):
-        release = '0f1b047'
-
-    browse('topics_version_10.mjs', FromVersion10)
-
-
-def test_a_topic_at_version_11():
-    class FromVersion11(UpgradingCluster):
-        release = '5c298e9'
-
-    browse('topics_version_11.mjs', FromVersion11)
 
 
 @traits(tier='browser')

@@ -3,7 +3,7 @@ import base64
 import socket
 import time
 
-from harness import MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, acquire, needs_raft, released, wait_for, wait_raised
+from harness import MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, acquire, needs_raft, wait_for, wait_raised
 from openapi import Checked
 from queue_help import spread
 from resp import as_map, encode
@@ -250,24 +250,3 @@ def test_the_stream_on_the_wire():
         assert node.terminate() == 0
         read(old, lambda data: False)
         old.close()
-
-
-@traits(tier='full')
-def test_a_cluster_that_is_being_upgraded():
-    """A node sends no event requests to peers that run an older release, so its links to them stay up."""
-    needs_raft('3d04532 has none')
-    older = released()
-    with Cluster(3, start=False) as cluster:
-        for node in cluster.nodes:
-            node.start(older)
-        cluster.wait_ready()
-        first = cluster.nodes[0]
-        first.terminate()
-        first.start()
-        cluster.wait_ready()
-        with Events(first) as seen, cluster.nodes[1].client() as client:
-            seen.view('cluster', lambda view: view['ok'])
-            acquire(client, 'r', 'OWNER', 'x')
-            seen.quiet(1.5)
-            assert seen.view('cache')['nodes'][0]['node'] == first.name
-            assert 'lost the link' not in first.log().split('linked with')[-1]

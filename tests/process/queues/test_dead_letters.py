@@ -2,7 +2,7 @@
 import contextlib
 import time
 
-from harness import BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import ack, consume, lag, message, position_of, publish, spread
 from resp import encode
 from support.gateways import behind_gateways
@@ -96,31 +96,6 @@ def test_one_order_through_a_gateway_and_in_another_database():
 def test_one_order_under_pbft():
     with started(4, pbft=True) as client:
         check_discard_by_id(client, check_one_order(client))
-
-
-@traits(tier='full')
-def test_one_order_at_version_10_and_after_the_upgrade():
-    needs_one_program('the test chooses its own releases')
-    needs_raft('the cluster version rises by itself')
-    with Cluster(3, ENV, start=False) as cluster:
-        for node, program in zip(cluster.nodes, (BINARY, released('0f1b047'), released('0f1b047')), strict=True):
-            node.start(program)
-        cluster.wait_ready()
-        wait_for('version 10', lambda: all(cluster_version(node) == 10 for node in cluster.nodes))
-        with cluster.nodes[0].client(timeout=60) as client:
-            letters = check_one_order(client)
-            with cluster.nodes[1].client(timeout=60) as old:
-                assert ids(page(old, 100)) == ids(letters)
-            expect_error('LOADING', client.cmd, 'QUEUE.DISCARD', *GROUP, 'ID', letters[0]['id'])
-            for node in cluster.nodes[1:]:
-                node.terminate(60)
-                node.start(BINARY)
-                cluster.wait_ready()
-            wait_for('the upgrade', lambda: client.cmd('CLUSTER.UPGRADE'))
-            wait_for('version 11', lambda: cluster_version(cluster.nodes[0]) >= 11)
-            reject(client, deliver(client, 20))
-            listed = all_pages(client, 7)
-            assert listed[:25] == letters and len(listed) == 45
 
 
 def test_letters_that_die_after_a_listing_are_not_discarded_with_it():

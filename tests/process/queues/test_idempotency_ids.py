@@ -2,8 +2,9 @@
 import base64
 import uuid
 
-from harness import BINARY, CALM, Cluster, acquire, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, Cluster, acquire, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, as_map
+from support.upgrades import replace_all
 from traits import traits
 
 TRAITS = traits(tier='extended', pbft=True)
@@ -128,7 +129,7 @@ def test_message_ids_belong_to_a_user():
 
 @traits(tier='full')
 def test_a_retry_across_the_upgrade_is_recognised():
-    needs_raft('CLUSTER.UPGRADE raises the version')
+    needs_raft('one node is enough')
     old = released('a027c02')
     with Cluster(1, env=CALM, start=False) as cluster:
         node = cluster.nodes[0].start(old)
@@ -138,9 +139,7 @@ def test_a_retry_across_the_upgrade_is_recognised():
         with login(node, 'ann') as ann:
             held = acquire(ann, 'l', 'TTL', 600000, 'IDEM', 'before')
             sent = retry(ann.cmd, 'QUEUE.PUBLISH', 't', 'm', 'ID', 'before')
-        assert node.terminate() == 0
-        node.start(BINARY)
-        cluster.wait_ready()
+        replace_all(cluster)
         with login(node, 'ann') as ann, login(node, 'ann') as waiter, login(node, 'ann') as retrier:
             wait = b'LOCK.ACQUIRE l EXCLUSIVE WAIT 600000 IDEM waits\r\n'
             waiter.send(wait)

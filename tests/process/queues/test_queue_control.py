@@ -4,7 +4,7 @@ import json
 import re
 import subprocess
 
-from harness import BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from openapi import Checked
 from queue_help import ack, consume, dead, lag, message, publish, spread
 from resp import encode
@@ -225,20 +225,3 @@ def test_over_http_and_on_the_command_line():
             assert (state['ready'], state['delayed'], state['paused']) == (3, 1, True), state
         cli('resume', 'jobs', '-g', 'g')
         assert cli('list')[0]['paused'] == 0
-
-
-@traits(tier='full')
-def test_mixed_releases_give_the_older_replies():
-    needs_one_program('the test chooses its own releases')
-    needs_raft('the cluster version rises by itself')
-    with Cluster(3, start=False) as cluster:
-        for node, program in zip(cluster.nodes, (BINARY, released('f38ca02'), released('f38ca02')), strict=True):
-            node.start(program)
-        cluster.wait_ready()
-        wait_for('version 9', lambda: all(cluster_version(node) == 9 for node in cluster.nodes))
-        with cluster.nodes[0].client() as new, cluster.nodes[1].client() as old:
-            create(new)
-            publish(new, 'jobs', 'job')
-            assert lag(new, 'jobs') == lag(old, 'jobs')
-            for command in COMMANDS:
-                expect_error('LOADING', new.cmd, *command)

@@ -3,11 +3,10 @@ import contextlib
 from collections.abc import Iterator
 from typing import Any
 
-from harness import BINARY, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, retry, wait_raised
 from openapi import Checked
 from queue_help import ack, dead, message, publish, spread
 from resp import Client, as_map
-from traits import traits
 
 DAY_MS = 24 * 60 * 60 * 1000
 GROUP = ('jobs', 'GROUP', 'g')
@@ -81,29 +80,3 @@ def test_a_refused_leave_returns_nothing() -> None:
         expect_error('LIMIT', client.cmd, *LEAVE, 'KEEP', *['0-1-5-5'] * 30001)
         assert client.cmd(*LEAVE, 'KEEP', *['0-1-5-5'] * 29999, held['receipt']) == 1
         assert ack(client, 'jobs', [held]) == 1
-
-
-@traits(tier='extended')
-def test_version_11_behaves_as_its_release_until_the_upgrade() -> None:
-    needs_one_program('the test chooses its own releases')
-    needs_raft('the cluster version rises by itself')
-    with Cluster(1, CALM, start=False) as cluster:
-        node, replies = cluster.nodes[0], []
-        for program in (released('5c298e9'), BINARY):
-            node.start(program)
-            cluster.wait_ready()
-            wait_for('version 11', lambda: cluster_version(node) == 11)
-            with node.client(timeout=60) as client:
-                create(client, 'PARTITIONS', 1)
-                expect_error('ERR', client.cmd, *LEAVE, 'KEEP')
-                replies.append(client.cmd('EVAL', 'return {pcall(redis.acl_check_cmd, unpack(ARGV))}', 0, *LEAVE, 'KEEP'))
-            if program != BINARY:
-                node.terminate()
-        assert replies[0] == replies[1], replies
-        with node.client(timeout=60) as client:
-            publish(client, 'jobs', 'job')
-            nack(client, take(client))
-            retry(client.cmd, 'CLUSTER.UPGRADE')
-            wait_raised(cluster)
-            nack(client, second := take(client, 'PREVIOUS'))
-            assert (second['previous'], take(client, 'PREVIOUS')['previous']) == ('unknown', 'failed')

@@ -3,7 +3,7 @@ import re
 import subprocess
 import time
 
-from harness import BINARY, CALM, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_raised
+from harness import BINARY, CALM, expect_error, needs_raft, retry
 from openapi import Checked, load
 from queue_help import consume, lag, message, publish
 from queues.test_queue_control import DAY_MS, GROUP, create, fail_new, started
@@ -175,20 +175,3 @@ def test_the_old_default_of_the_longest_backoff_can_still_be_named():
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'BACKOFFMAX', 60_000)
         retry(client.cmd, 'QUEUE.ALTER', 'jobs', 'BACKOFF', 20_000)
         assert [as_map(client.cmd('QUEUE.INFO', topic))['backoff_max_ms'] for topic in ('slow', 'jobs')] == [240_000, 60_000]
-
-
-def test_an_older_cluster_version_refuses_the_options():
-    needs_one_program('the test chooses its own releases')
-    needs_raft('the cluster version rises by itself')
-    with Cluster(3, CALM, start=False) as cluster:
-        for node, program in zip(cluster.nodes, (BINARY, released('5c298e9'), released('5c298e9')), strict=True):
-            node.start(program)
-        cluster.wait_ready()
-        wait_raised(cluster)
-        with cluster.nodes[0].client() as new, cluster.nodes[1].client() as old:
-            create(new)
-            for client in new, old:
-                retry(client.cmd, 'QUEUE.CREATE', 'slow', 'BACKOFF', 120_000)
-            assert lag(new, 'jobs') == lag(old, 'jobs')
-            expect_error('LOADING', new.cmd, 'QUEUE.PAUSE', *GROUP, 'FOR', 1)
-            expect_error('LOADING', new.cmd, 'QUEUE.PUBLISH', 'jobs', 'x', 'ID', 'a', 'NX')

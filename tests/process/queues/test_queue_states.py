@@ -5,7 +5,7 @@ import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from harness import BINARY, CALM, Cluster, Node, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, Node, expect_error, needs_raft, retry, wait_for, wait_raised
 from openapi import Checked
 from queue_help import ack, consume, dead, lag, message, position_of, publish, spread
 from resp import Client, RespError, as_map, encode
@@ -260,20 +260,3 @@ def test_scans_of_100000_messages_and_of_long_reasons() -> None:
                 assert {row['reason'] for row in rows(other, *letters)} == {TRACE}
                 first, second = pages(other, 'dead', 10000)
                 assert first + second == letters
-
-
-@traits(tier='full')
-def test_version_10_refuses_the_commands_and_keeps_short_reasons() -> None:
-    needs_one_program('the test chooses its own releases')
-    needs_raft('the cluster version rises by itself')
-    with Cluster(3, CALM, start=False) as cluster:
-        for node, program in zip(cluster.nodes, (BINARY, released('0f1b047'), released('0f1b047')), strict=True):
-            node.start(program)
-        cluster.wait_ready()
-        wait_for('version 10', lambda: all(cluster_version(node) == 10 for node in cluster.nodes))
-        with cluster.nodes[0].client(timeout=60) as client:
-            create(client)
-            letter = reject(client, 'FATAL', 'REASON', TRACE)
-            for command in (f'QUEUE.STATE jobs ID {letter}', 'QUEUE.SCAN jobs CURSOR 0 STATE dead', f'QUEUE.CANCEL jobs FORCE {letter}'):
-                assert 'version 11' in expect_error('LOADING', client.cmd, *command.split())
-            assert dead(client, 'jobs')[0]['reason'] == TRACE[:256]

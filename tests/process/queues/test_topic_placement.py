@@ -5,10 +5,11 @@ from collections.abc import Callable
 from typing import Any
 
 from backups.test_rescue import wait_caught_up
-from harness import Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import Cluster, expect_error, needs_raft, released, wait_for, wait_raised
 from support.backups import back_up, rescue, restore, tool
 from support.compat_data import speaker
 from support.gateways import behind_gateways
+from support.upgrades import replace_all
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -154,16 +155,11 @@ def test_an_upgraded_cluster_and_its_copies_go_on_spreading() -> None:
     needs_raft('there is one group')
     with Cluster(1, SETTINGS, start=False) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
-        node.start(released('5c298e9'))
+        node.start(old := released('5c298e9'))
         cluster.wait_ready()
-        back_up(cluster, path := f'{cluster.base}/old.backup')
+        back_up(cluster, path := f'{cluster.base}/old.backup', binary=old)
         speaker(node)('QUEUE.CREATE', 'wide')
-        node.terminate()
-        cluster.start()
-        client = stack.enter_context(node.client())
-        for option in 'SPREAD', 'COLOCATE':
-            assert f'{option} needs version 12' in expect_error('LOADING', client.cmd, 'QUEUE.CREATE', 'early', option)
-        retry(client.cmd, 'CLUSTER.UPGRADE')
+        replace_all(cluster)
         say = speaker(node)
         assert create(say, 'upgraded') == EVERYWHERE
         fill_narrow(say)

@@ -5,10 +5,11 @@ import resource
 import select
 import subprocess
 
-from harness import BINARY, RETRY_WORDS, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked, load
 from queue_help import spread
 from resp import as_map, encode
+from support.upgrades import replace_all
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -150,8 +151,7 @@ def test_ordered_keys_receipts_transactions_and_dead_letters():
         messages = consume(client, 'c', 'SHARED', 'COUNT', 5)
         assert payloads(messages) == ['in a script', 'in MULTI', 'second']
         assert client.cmd('QUEUE.NACK', *GROUP, messages[0]['receipt'], 'FATAL', 'REASON', '€' * 30000) == 1
-        version = int(client.cmd('INFO', 'server').split('\ncluster_version:')[1].split()[0])
-        assert as_map(client.cmd('QUEUE.DLQ', *GROUP)[0])['reason'] == '€' * (1365 if version >= 11 else 85)
+        assert as_map(client.cmd('QUEUE.DLQ', *GROUP)[0])['reason'] == '€' * 1365
         assert client.cmd('QUEUE.REDRIVE', *GROUP) == 1
         assert payloads(consume(client, 'd', 'SHARED')) == ['in a script']
 
@@ -235,7 +235,7 @@ def test_wrong_priorities_and_delays_are_refused():
 @traits(tier='full')
 def test_a_group_of_an_earlier_release_continues_through_the_upgrade():
     needs_one_program('the test chooses its own releases')
-    needs_raft('the cluster version rises by itself')
+    needs_raft('the older release is started with three nodes')
     script = "return redis.call('QUEUE.PUBLISH', KEYS[1], 'urgent', ARGV[1], ARGV[2])"
     with Cluster(3, start=False) as cluster:
         for node in cluster.nodes:
@@ -246,18 +246,10 @@ def test_a_group_of_an_earlier_release_continues_through_the_upgrade():
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', DAY_MS)
         retry(client.cmd, 'QUEUE.PUBLISHBATCH', 'jobs', 5, *'abcde')
         assert payloads(consume(client, 'w')) == ['a']
+        replace_all(cluster)
         for node, expected in zip(cluster.nodes, 'bcd', strict=True):
-            node.terminate()
-            node.start(BINARY)
-            cluster.wait_ready()
             client = node.client()
             assert payloads(consume(client, 'w', 'BLOCK', 0)) == [expected]
-            expect_error('LOADING', client.cmd, 'QUEUE.JOIN', *GROUP, 'CONSUMER', 'w', 'SHARED')
-            expect_error('LOADING', client.cmd, 'QUEUE.PUBLISH', 'jobs', 'm', 'PRIORITY', 1)
-            for option in (('PRIORITY', 1), ('DELAY', 2 * DAY_MS)):
-                expect_error('ERR', retry, client.cmd, 'EVAL', script, 1, 'jobs', *option)
-        retry(client.cmd, 'CLUSTER.UPGRADE', words=(*RETRY_WORDS, 'BUSY'))
-        wait_raised(cluster)
         retry(client.cmd, 'EVAL', script, 1, 'jobs', 'PRIORITY', 1)
         expect_error('GROUPMODE', consume, client, 'x', 'SHARED')
         assert payloads(consume(client, 'w', 'COUNT', 2, 'BLOCK', 0)) == ['urgent', 'e']

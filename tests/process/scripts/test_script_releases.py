@@ -2,7 +2,8 @@
 
 Both programs apply the same log, so times, hash order and random choices are equal. One of them runs the scripts, which
 return their results and also store them in a topic, where not even FLUSHALL removes them. It is killed before it takes
-a snapshot. The other program then replays the log, and so fills the topic with its own results.
+a snapshot. The other program then replays the log, and so fills the topic with its own results. This program writes
+logs only at the last release's version.
 
 To try other variations than CI does, name a range of seeds:
 
@@ -16,7 +17,7 @@ import os
 import re
 from collections.abc import Iterator
 
-from harness import BINARY, RELEASE_VERSIONS, Cluster, Node, cluster_version, released, retry, wait_for, wait_raised
+from harness import BINARY, FLOOR, RELEASE_VERSIONS, Cluster, Node, cluster_version, released, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
 from scripts.script_cases import (LOCKS, RECEIPT, TOKEN, TOPICS, TYPED_KEYS, Case, Words, all_cases, seeded_variations, with_each_length,
                                   with_each_option_and_type, with_forbidden_names)
@@ -197,7 +198,7 @@ class Comparison:
         node.kill()
         node.start(program)
         wait_for('the node to replay its log', lambda: not node.alive() or node.ready(), 120)
-        assert node.alive() and cluster_version(node) == self.version
+        assert node.alive() and cluster_version(node) == (max(self.version, FLOOR) if program == BINARY else self.version)
 
     @contextlib.contextmanager
     def log(self, writer: str) -> Iterator[Recorder]:
@@ -274,7 +275,7 @@ def compare_with(commit: str) -> None:
     with comparison.log(writer=comparison.release) as recorder:
         allowed = run_fixed_variations(recorder, cases)
     for seed in SEEDS:
-        with comparison.log(writer=BINARY if seed % 2 else comparison.release) as recorder:
+        with comparison.log(writer=BINARY if seed % 2 and comparison.version == FLOOR else comparison.release) as recorder:
             run_seeded_variations(recorder, cases, allowed, seed)
         assert not comparison.differences, f'up to seed {seed}:\n{comparison.report()}'
     print(f'{comparison.compared} calls are equal, from {len(cases)} examples; scripts may call {len(allowed)} commands')
@@ -304,9 +305,8 @@ def test_scripts_get_the_results_of_version_8():
 def test_a_known_difference_is_reported():
     """Release 0.9.0 wrongly knows QUEUE.LIMIT at version 10. This shows that each program's own results are compared."""
     comparison = Comparison('5c298e9', founder='0f1b047')
-    for writer in (comparison.release, BINARY):
-        with comparison.log(writer) as recorder:
-            recorder.run(Caller(), [['QUEUE.LIMIT'], ['QUEUE.STATE']])
+    with comparison.log(comparison.release) as recorder:
+        recorder.run(Caller(), [['QUEUE.LIMIT'], ['QUEUE.STATE']])
     report = comparison.report()
-    assert report.endswith("2 of 4 calls differ ['QUEUE.LIMIT']"), report
-    assert len(re.findall('release: .* not allowed from script.*\n.*this program: .* Unknown Redis command', report)) == 2, report
+    assert report.endswith("1 of 2 calls differ ['QUEUE.LIMIT']"), report
+    assert len(re.findall('release: .* not allowed from script.*\n.*this program: .* Unknown Redis command', report)) == 1, report

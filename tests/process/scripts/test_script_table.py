@@ -1,7 +1,7 @@
 """Tests the replicated table of scripts: who knows a script, for how long, and what the log holds."""
 import os
 
-from harness import BINARY, CALM, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import Cluster, expect_error, needs_raft, retry, wait_raised
 from resp import RespError
 from support.backups import back_up, restore
 from support.transactions import pipeline, sha_of, transaction
@@ -109,24 +109,3 @@ def test_scripts_survive_a_restart_and_a_backup():
         restore(path, new)
         new.start()
         run_everywhere(new, sha)
-
-
-@traits(tier='full')
-def test_a_script_that_a_node_knew_survives_the_upgrade():
-    needs_raft('the older release is started with the settings of Raft')
-    with Cluster(3, env=CALM, start=False) as cluster:
-        for node in cluster.nodes:
-            node.start(released('a027c02'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        for node in cluster.nodes:
-            assert node.terminate() == 0
-            node.start(BINARY)
-            cluster.wait_ready([node])
-        with cluster.nodes[0].client(timeout=20) as client:
-            sha = retry(client.cmd, 'SCRIPT', 'LOAD', SET)
-            expect_error('ERR', retry, client.cmd, 'EVAL', "return redis.call('GET', 'undeclared')", 0)
-            wait_for('the upgrade', lambda: retry(client.cmd, 'CLUSTER.UPGRADE') == 'OK')
-            wait_raised(cluster)
-            assert client.cmd('SCRIPT', 'EXISTS', sha) == [1] and retry(client.cmd, 'EVALSHA', sha, 1, 'k', 'v') == 'OK'
-        run_everywhere(cluster, sha)

@@ -4,7 +4,7 @@ import re
 import threading
 import time
 
-from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, acquire, cluster_version, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import ProtocolError, RespError, as_map, encode, text
 from support.locks import hang_up, no_majority
 from support.transactions import pipeline, together
@@ -430,7 +430,7 @@ def test_a_full_partition_aborts_the_transaction():
         wait_raised(cluster)
         client = cluster.nodes[0].client()
         client.cmd('QUEUE.CREATE', '{q}t', 'PARTITIONS', 1)
-        for size in [1000] * (1999 if cluster_version(cluster.nodes[0]) >= 9 else 99) + [999]:
+        for size in [1000] * 1999 + [999]:
             client.cmd('QUEUE.PUBLISHBATCH', '{q}t', size, *['x'] * size, 'DELAY', 3600000)
         one = ('QUEUE.PUBLISH', '{q}t', 'x', 'DELAY', 3600000)
         full = together(client, ('SET', '{q}k', 1), one, one)

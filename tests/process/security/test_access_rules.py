@@ -157,7 +157,7 @@ def test_a_node_without_a_link_to_the_leader_learns_of_the_first_user():
 @traits(tier='full')
 def test_rules_are_confirmed_beside_the_previous_release():
     needs_raft('PBFT replicas confirm the rules by themselves')
-    old = released('a027c02')
+    old = released()
     with Cluster(3, env=CALM, start=False) as cluster:
         for node in cluster.nodes:
             node.start(old)

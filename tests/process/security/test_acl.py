@@ -4,7 +4,7 @@ import os
 import re
 import subprocess
 
-from harness import BINARY, CALM, PBFT, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, PBFT, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from openapi import Checked
 from resp import Client, RespError, as_map, text
 from support.api_stories import story
@@ -359,34 +359,6 @@ def test_a_new_node_does_not_begin_with_a_bad_file():
                     stream.write(users)
             node.start()
             assert node.wait(20) == 2 and words in node.log().splitlines()[-1], node.log()
-
-
-@traits(tier='full')
-def test_users_wait_for_the_clusters_version():
-    needs_raft('the earlier release does not speak it')
-    old = released()
-    with Cluster(3, env=CALM, start=False) as cluster:
-        for node in cluster.nodes:
-            node.start(old)
-        cluster.wait_ready()
-        for node in cluster.nodes[:-1]:
-            assert node.terminate() == 0
-            node.start(BINARY)
-            cluster.wait_ready([node])
-        with cluster.nodes[0].client(timeout=20) as client:
-            said = expect_error('ERR', retry, client.cmd, 'ACL', 'SETUSER', 'alice', 'on')
-            assert 'CLUSTER.UPGRADE' in said, said
-            assert client.cmd('ACL', 'LIST') == ['user default on nopass ~* &* +@all'] and client.cmd('ACL', 'WHOAMI') == 'default'
-            assert retry(client.cmd, 'SET', 'a', 'b') == 'OK'
-            last = cluster.nodes[-1]
-            assert last.terminate() == 0
-            last.start(BINARY)
-            cluster.wait_ready()
-            wait_for('the cluster to be raised', lambda: client.cmd('CLUSTER.UPGRADE') == 'OK')
-        wait_raised(cluster)
-        set_user(cluster.nodes[0], 'alice', *RULES)
-        for node in cluster.nodes:
-            check_alice(node)
 
 
 def test_refusals_and_acl_changes_are_logged():

@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from harness import BINARY, PBFT, SLOW, Cluster, blocked, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, PBFT, SLOW, Cluster, blocked, expect_error, needs_raft, retry, wait_for, wait_raised
 from libraries.scenarios.stage import play
 from resp import as_map, encode
 from security.test_acl import basic
@@ -256,19 +256,3 @@ def test_a_gateway_confines_a_user_from_the_acl_file():
             expect_error('NOPERM', run, app, 'SELECT 5')
             assert run(app, 'SELECT 3; INCR k') == 1
             assert "can't access a database" in expect_error('ERR', app.cmd, 'EVAL', 'return redis.call("FLUSHALL")', 0)
-
-
-@traits(tier='full')
-def test_the_rule_waits_for_cluster_version_10():
-    needs_raft('the version is checked before consensus is involved')
-    with Cluster(3, env=ENV, start=False) as cluster:
-        for node in cluster.all:
-            node.start(BINARY if node is cluster.all[0] else released('f38ca02'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        with cluster.all[0].client(timeout=60) as admin:
-            for rule in 'db=3', 'resetdbs', '(db=3 +get)':
-                assert 'version 10' in expect_error('ERR', retry, admin.cmd, 'ACL', 'SETUSER', 'app', *RULES, rule)
-            assert run(admin, 'ACL USERS') == ['default']
-            admin.cmd('ACL', 'SETUSER', 'app', *RULES, 'alldbs')
-        assert first_word(cluster.all[1], 'app', ['GET', 'k']) == 'OK'

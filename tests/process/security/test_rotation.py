@@ -1,5 +1,5 @@
 """Changes PEER_SECRET and REQUIREPASS by rolling restarts under load (docs/security.md, "Changing secrets")."""
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released
+from harness import CALM, SLOW, Cluster, expect_error
 from resp import Client
 from support.all_clients import Clients
 from traits import traits
@@ -50,20 +50,3 @@ def test_secrets_change_while_clients_go_on():
         node = cluster.nodes[0]
         expect_error('WRONGPASS', Client, node.resp, password=FIRST['REQUIREPASS'])
         assert 'second' not in ''.join(other.log() for other in cluster.all), 'a secret is in a log'
-
-
-def test_an_older_release_links_with_the_old_secret():
-    """The older release does not indicate which secret it uses. Links must come up whichever side connects."""
-    needs_one_program('this test has its own')
-    needs_raft('there is no earlier release with it')
-    old = released()
-    with Cluster(3, env={**CALM, **FIRST}, start=False) as cluster:
-        for node in cluster.nodes:
-            node.start(old)
-        cluster.wait_ready()
-        for place in (2, 0):
-            node = cluster.nodes[place]
-            assert node.terminate() == 0
-            node.env.update(with_old(SECOND, FIRST))
-            node.start()
-            cluster.wait_ready()

@@ -2,11 +2,10 @@
 import os
 import tarfile
 
-from harness import CALM, SLOW, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import as_map, encode
 from support.backups import rescue
 from support.compat_data import FOLDER, make_snapshots, restart, speaker, tags_of
-from support.layouts import not_upgraded
 from support.pubsub_help import receive, subscribe, transaction
 from support.sizes import CALL, MIB, NAME_BYTES, PUBLISH_WITH_HEADERS, long_name, upgraded_cluster
 from traits import traits
@@ -93,13 +92,6 @@ def test_long_keys_are_tracked_announced_and_evicted():
         for batch in range(12):
             retry(writer.cmd, 'MSET', *[word for i in range(50) for word in (long_name(f'{batch}:{i}'), 1)], words=('OOM',))
         wait_for('keys to be evicted', lambda: writer.cmd('DBSIZE') < 600)
-
-
-def test_a_cluster_without_the_engine_keeps_its_limit_on_keys():
-    needs_raft('all nodes serve the same')
-    with not_upgraded(released('68e3423'), {'n1': 'queue_node', 'n2': 'cache_node'}) as cluster, cluster.nodes[0].client() as client:
-        assert retry(client.cmd, 'SET', 'k' * 1024, 1) == 'OK'
-        expect_error('ERR', client.cmd, 'SET', 'k' * 1025, 1)
 
 
 @traits(tier='default')

@@ -9,7 +9,7 @@ import tempfile
 import threading
 import time
 
-from harness import CALM, HEAVY, SLOW, Cluster, Skip, cluster_version, expect_error, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, SLOW, Cluster, Skip, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.backups import back_up, restore
 from support.large_values import MB, PATIENT, error_of, get, owed, put, read_bulk, value_of
@@ -123,12 +123,6 @@ def test_large_values_that_are_refused():
                                    ('the key has', ('SET', 'k' * 20000, value)), ('without FILL', ('SET', 'k', value, 'FILL', 1))):
                 error = error_of(put, client, *command)
                 assert words in error, error
-            if cluster_version(cluster.nodes[0]) < 9:  # test_large_strings.py covers these in the newest cluster version.
-                for command in ('MSET', 'k', value), ('SET', 'k', 'x', 'IFEQ', value), ('LPUSH', 'k', value):
-                    assert 'more than 1048576 bytes' in error_of(put, client, *command)
-                assert client.cmd('MULTI') == 'OK'
-                assert 'LIMIT a value of more than' in error_of(put, client, 'SET', 'k', value)
-                expect_error('EXECABORT', client.cmd, 'EXEC')
             assert client.cmd('ACL', 'SETUSER', 'reader', 'on', 'nopass', '~*', '+get', '+auth') == 'OK'
             wait_for('the user', lambda: client.cmd('AUTH', 'reader', 'x') == 'OK')
             expect_error('NOPERM', put, client, 'SET', 'k', value)

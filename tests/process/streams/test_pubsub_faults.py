@@ -2,11 +2,11 @@
 import contextlib
 import signal
 
-from harness import BINARY, CALM, PBFT, SLOW, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for
+from harness import CALM, PBFT, SLOW, Cluster, expect_error, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
 from resp import encode
 from support.compat_data import make_snapshots, speaker
-from support.pubsub_help import groups, payloads_until, receive, subscribe, transaction
+from support.pubsub_help import groups, payloads_until, receive, subscribe
 from traits import traits
 
 TRAITS = traits(pbft=True, redis_store=True, tls=True)
@@ -144,26 +144,3 @@ def test_a_message_waits_until_older_cached_copies_are_gone():
         reader.send(encode('GET', 'k'))
         cluster.proxy.heal()
         assert receive(reader) != 'old'
-
-
-@traits(tier='full')
-def test_an_older_cluster_refuses_until_it_is_upgraded():
-    needs_raft('the older cluster uses Raft')
-    needs_one_program('this test has its own')
-    with Cluster(1, start=False) as cluster, contextlib.ExitStack() as stack:
-        node = cluster.nodes[0]
-        for binary in released('a027c02'), BINARY:
-            assert not node.alive() or node.terminate() == 0
-            node.start(binary)
-            cluster.wait_ready()
-            wait_for('cluster version 6', lambda: cluster_version(node) == 6)
-        client = stack.enter_context(node.client())
-        expect_error('ERR', client.cmd, 'SUBSCRIBE', 'c')
-        expect_error('LOADING', client.cmd, 'PUBLISH', 'c', 'm')
-        expect_error('LOADING', client.cmd, 'PUBSUB', 'NUMPAT')
-        with subscribe(node.client(), '*', command='PSUBSCRIBE') as sentinel_client:
-            client.cmd('CLUSTER.UPGRADE')
-            assert sentinel_client.closed_by_server(10 * SLOW), 'it would miss published messages'
-        with subscribe(node.client(), 'c') as subscriber:
-            assert transaction(client, ('PUBLISH', 'c', 'm')) == [1]
-            assert receive(subscriber) == ['message', 'c', 'm']

@@ -4,7 +4,7 @@ import random
 import shutil
 
 from faults import Faults
-from harness import HEAVY, SLOW, Cluster, blocked, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from harness import HEAVY, SLOW, Cluster, blocked, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
 from support.backups import back_up, files_of, flip, rescue, restore
 from support.compat_data import make_snapshots, restart, speaker
@@ -160,24 +160,6 @@ def test_a_failed_read_is_not_reported_as_damage():
         node.terminate()
         flip(files_of(node, 'back-')[0], 1000)
         assert node.start().wait(30) == 65 and 'DATA_DIR away' in node.log()
-
-
-@traits(tier='full')
-def test_a_page_of_entries_fits_a_frame_before_the_upgrade():
-    needs_raft('only Raft sends replies to other nodes')
-    with started(3, start=False) as cluster:
-        for node in cluster.nodes:
-            node.start(released('68e3423'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        restart(cluster)
-        say = speaker(cluster.nodes[0])
-        add_entries(say, [1_000_000] * 2)
-        say('XADD', 's', '3-0', *['sensor000000', 'y' * 38] * 40_000)
-        expect_error('LIMIT', say, 'EVAL', CALL, 0, 'XRANGE', 's', '-', '+')
-        for say in map(speaker, cluster.nodes):
-            expect_error('LIMIT', say, 'XRANGE', 's', '-', '+')
-            assert [len(say('XREAD', 'STREAMS', 's', after)['s']) for after in (0, 2)] == [2, 1]
 
 
 def test_many_readers_of_a_large_entry_take_turns():

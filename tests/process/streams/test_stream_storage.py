@@ -8,6 +8,7 @@ from resp import RespError
 from support.backups import back_up, restore
 from support.compat_data import make_snapshots, restart, speaker
 from support.streams import pipeline
+from support.upgrades import replace_all
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -134,7 +135,7 @@ def test_streams_are_adopted_while_clients_write():
         retry(client.cmd, 'EXPIRE', 'mortal', 10000)
         for i in range(4000):
             retry(client.cmd, 'XADD', f'old{i}', '*', 'f', i)
-        restart(cluster)
+        replace_all(cluster)
         done, errors, rounds = threading.Event(), [], [0] * 6
 
         def work(number):
@@ -154,13 +155,11 @@ def test_streams_are_adopted_while_clients_write():
             before = list(rounds)
             wait_for('the clients to go on', lambda: all(now > then + 20 for now, then in zip(rounds, before, strict=True)))
         say = speaker(cluster.nodes[1])
-        assert say('DBSIZE') == 4001
         workers = [threading.Thread(target=work, args=(number,)) for number in range(6)]
         for worker in workers:
             worker.start()
         try:
-            run_some_rounds()
-            assert say('CLUSTER.UPGRADE') == 'OK'
+            assert say('XLEN', 'old3999') == 1
             run_some_rounds()
         finally:
             done.set()
@@ -169,6 +168,4 @@ def test_streams_are_adopted_while_clients_write():
         assert not errors, errors
         assert [say('XLEN', f'log{number}') for number in range(6)] == rounds
         assert say('DBSIZE') == 4007 and 9000 < say('TTL', 'mortal') <= 10000 and say('TTL', 'old7') == -1
-        # An XADD that is in flight during the switch can leave an empty topic behind, which is not a key.
-        wait_for('the directory to forget them',
-                 lambda: 0 <= sum(node.metric('synaxis_queue_topics') for node in cluster.nodes) - 4007 <= len(workers))
+        wait_for('the directory to forget them', lambda: sum(node.metric('synaxis_queue_topics') for node in cluster.nodes) == 4007)

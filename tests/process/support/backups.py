@@ -13,16 +13,16 @@ from support.compat_data import differences, upgraded
 CHANGED = ('end', 'next', 'generation', 'rebalances', 'members', 'waiters', 'queue_length')
 
 
-def tool(*words, code=0, env=None, wrapper=()):
+def tool(*words, code=0, env=None, wrapper=(), binary=BINARY):
     """Runs the CLI and checks its exit code. Returns its stdout followed by its stderr."""
-    done = subprocess.run([*wrapper, BINARY, *words], capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
+    done = subprocess.run([*wrapper, binary, *words], capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
     assert done.returncode == code, f'exit code {done.returncode}, expected {code}: {done.stdout[-300:]}{done.stderr[-500:]}'
     return done.stdout + done.stderr
 
 
-def back_up(cluster, path, code=0):
+def back_up(cluster, path, code=0, binary=BINARY):
     addresses = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
-    return tool('backup', path, '--nodes', addresses, *cluster.nodes[0].tls_options(), code=code)
+    return tool('backup', path, '--nodes', addresses, *cluster.nodes[0].tls_options(), code=code, binary=binary)
 
 
 def restore(path, cluster, code=0):

@@ -213,13 +213,13 @@ def shared_names(stage):
     return strings & {(database, command[1]) for database, command, _ in asked if command[0] == 'XRANGE'}
 
 
-def upgraded(stage):
-    """Adjusts a stage's expected replies for the newest cluster version.
+def upgraded(stage, shared=None):
+    """Adjusts a stage's expected replies for the cluster versions that this program serves.
 
     Where a string and a stream share a name, the string is the key. The stream still answers as a topic, but stream
-    commands reply WRONGTYPE, and DBSIZE counts the name once.
+    commands reply WRONGTYPE, and DBSIZE counts the name once. `shared` lists such names if the reads do not show them.
     """
-    stage, shared = with_streams(stage), shared_names(stage)
+    stage, shared = with_streams(stage), shared or shared_names(stage)
 
     def adjust(database, command, expected):
         if command == ['DBSIZE']:
@@ -235,20 +235,12 @@ def agree(cluster, stage, when):
     assert not wrong, f'{when}: {len(wrong)} answers differ\n' + '\n'.join(wrong[:10])
 
 
-def converse(path, afterwards=None):
-    """Opens a copy of a data set with the binary under test, and replays all stages.
-
-    It then calls afterwards(cluster, last stage), if given.
-    """
-    cluster, stages = open_stored(path)
-    with cluster:
-        cluster.start()
-        for number, stage in enumerate(stages):
-            if number > 0:
-                restart(cluster)
-            agree(cluster, stage, f'{path}, stage {number}')
-        if afterwards:
-            afterwards(cluster, stages[-1])
+def replay_stages(cluster, stages, path):
+    """Replays the stages on a running cluster, and restarts it between them."""
+    for number, stage in enumerate(stages):
+        if number > 0:
+            restart(cluster)
+        agree(cluster, stage, f'{path}, stage {number}')
 
 
 def data_sets(name, version_max=math.inf):

@@ -1,7 +1,7 @@
 """Starts clusters whose nodes serve different services."""
 import contextlib
 
-from harness import PBFT, Cluster, acquire, expect_error, needs_raft, retry, wait_for, wait_raised
+from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_raised
 from resp import RespError, as_map, encode, text
 
 THREE = ('lock_manager', 'queue_node', 'cache_node')
@@ -45,28 +45,6 @@ def pipelined(client, commands):
 def typed(types, **options):
     """Returns a cluster in which each node has the NODE_TYPE that `types` gives for its name."""
     return Cluster(len(types), names=list(types), per_node={name: {'NODE_TYPE': word} for name, word in types.items()}, **options)
-
-
-@contextlib.contextmanager
-def not_upgraded(release, types, **options):
-    """Yields a cluster that runs this program at the cluster version of an earlier release."""
-    with typed(types, start=False, **options) as cluster:
-        for node in cluster.all:
-            node.start(release)
-        cluster.wait_ready()
-        # This program would take a cluster without an ID for a new one, and raise its version.
-        for node in [] if PBFT else cluster.all:
-            with node.client() as client:
-                wait_for("the peers' versions", lambda client=client: client.cmd('CLUSTER.UPGRADE'))
-                if 'cluster_id:' not in client.cmd('INFO', 'server'):  # a027c02 shows no ID, but a removal waits for it.
-                    assert 'no such member' in expect_error('ERR', retry, client.cmd, 'CLUSTER.REMOVE', 'n9')
-                wait_for('the cluster ID', lambda client=client: 'cluster_id:\r' not in client.cmd('INFO', 'server'))
-        wait_raised(cluster)
-        # A PBFT cluster upgrades itself unless one node keeps the release.
-        for node in cluster.all[:-1] if PBFT else cluster.all:
-            node.terminate()
-        cluster.start()
-        yield cluster
 
 
 def types_of(node):

@@ -2,8 +2,8 @@
 import re
 import subprocess
 
-from harness import RETRY_WORDS, Cluster, retry, wait_for, wait_raised
-from support.compat_data import agree, make_snapshots, restart, snapshot_each_node, speaker, tags_of, upgraded
+from harness import FLOOR, RETRY_WORDS, Cluster, cluster_version, retry, wait_for, wait_raised
+from support.compat_data import agree, make_snapshots, open_stored, replay_stages, restart, snapshot_each_node, speaker, tags_of, upgraded
 from support.compat_engine import CACHE, LOCKS, QUEUE
 
 # Each service has three replicas, and groups of its own, on only four nodes.
@@ -48,9 +48,34 @@ def start_as(cluster, binary):
     cluster.wait_ready()
 
 
-def upgrades_itself(cluster):
-    """Returns whether the cluster raises its version without CLUSTER.UPGRADE, as it does under PBFT."""
-    return 'PEER_KEYS' in cluster.nodes[0].env
+def start_at_the_floor(cluster):
+    """Starts nodes that have data of a release. By themselves they must reach the lowest version that is served, and no more."""
+    cluster.start()
+    versions = [cluster_version(node) for node in cluster.nodes]
+    assert set(versions) == {FLOOR}, versions
+
+
+def replace_all(cluster):
+    """Stops all nodes and starts them with this program, as an upgrade from a release before the last one requires."""
+    for node in cluster.nodes:
+        stop(node)
+    start_at_the_floor(cluster)
+
+
+def upgrade_cluster(cluster):
+    say = speaker(cluster.nodes[0])
+    wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 60)
+    wait_raised(cluster)
+
+
+def lead_all(node):
+    with node.client(proto=3) as client:
+        def leads():
+            others = [row['group'] for row in client.cmd('CLUSTER.GROUPS') if row['leader'] != node.name]
+            for group in others:
+                retry(client.cmd, 'CLUSTER.TRANSFER', group, node.name)
+            return not others
+        wait_for(f'{node.name} to lead every group', leads, 30)
 
 
 def raise_version(cluster, stage, next_stage=None):
@@ -58,10 +83,8 @@ def raise_version(cluster, stage, next_stage=None):
 
     A stage that changes nothing needs no `next_stage`.
     """
+    upgrade_cluster(cluster)
     say = speaker(cluster.nodes[0])
-    if not upgrades_itself(cluster):
-        wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 30)
-    wait_raised(cluster)
     agree(cluster, upgraded(stage), 'after CLUSTER.UPGRADE')
     if 'NODE_TYPE' in cluster.nodes[0].env:
         snapshot_each_node(say, cluster.nodes)
@@ -69,6 +92,15 @@ def raise_version(cluster, stage, next_stage=None):
         make_snapshots(say, cluster.nodes, tags_of(say, len(say('CLUSTER.GROUPS')))[:2])
     restart(cluster)
     agree(cluster, upgraded(next_stage or stage), 'after CLUSTER.UPGRADE, snapshots and a restart')
+
+
+def converse(path, afterwards=raise_version):
+    """Opens a copy of a data set, and replays all stages at the lowest version that is served. Then calls afterwards(cluster, last stage)."""
+    cluster, stages = open_stored(path)
+    with cluster:
+        start_at_the_floor(cluster)
+        replay_stages(cluster, map(upgraded, stages), path)
+        afterwards(cluster, stages[-1])
 
 
 def run(binary, *words):

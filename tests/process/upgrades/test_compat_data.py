@@ -1,7 +1,7 @@
-"""The data directories of earlier releases (tests/compat) open, give the recorded replies, and accept new work."""
+"""The data directories of earlier releases (tests/compat) open at the lowest version that is served, give the recorded replies, and accept new work."""
 from harness import Skip
-from support.compat_data import agree, converse, data_sets, open_stored, shared_names, speaker, upgraded
-from support.upgrades import raise_version, upgrades_itself
+from support.compat_data import agree, data_sets, open_stored, shared_names, speaker, upgraded
+from support.upgrades import converse, raise_version, start_at_the_floor, upgrade_cluster
 from traits import traits
 
 TRAITS = traits(tier='full', on_disk=True, starts_first=True)
@@ -38,9 +38,8 @@ def upgrade_streams(name):
     for path in paths:
         cluster, (stored, continued) = open_stored(path)
         with cluster:
-            cluster.start()
-            before = upgraded(stored) if upgrades_itself(cluster) else stored
-            agree(cluster, {**before, 'do': []}, f'{path}, before CLUSTER.UPGRADE')
+            start_at_the_floor(cluster)
+            agree(cluster, {**upgraded(stored), 'do': []}, f'{path}, before CLUSTER.UPGRADE')
             raise_version(cluster, stored, continued)
             delete_shared_strings(cluster, continued)
 
@@ -50,7 +49,7 @@ def hold_conversations(name):
     if not paths:
         raise Skip(f'no release left a data set {name!r}')
     for path in paths:
-        converse(path, afterwards=raise_version)
+        converse(path)
 
 
 def test_stored_by_one_node():
@@ -103,12 +102,25 @@ def test_a_replay_keeps_the_pauses_of_its_version_under_pbft():
     hold_conversations('pauses_pbft')
 
 
-def replay_log(name):
-    """Compares the state after a replay with the one that the release had when it wrote the log (compat_logs.py)."""
-    paths = data_sets(name)
-    assert paths
-    for path in paths:
-        converse(path)
+def replay_log(name, shared=()):
+    """Compares the state after a replay with the one that the release had when it wrote the log (compat_logs.py).
+
+    `shared` is the database and the name, if any, of a string that hides a stream once streams are keys. That stream is
+    compared after the string has been deleted.
+    """
+    [path] = data_sets(name)
+    cluster, [stage] = open_stored(path)
+    hidden = [(command, reply) for command, reply in stage['ask'] if shared and command[:4] == ['SELECT', shared[0], 'XRANGE', shared[1]]]
+    with cluster:
+        start_at_the_floor(cluster)
+        agree(cluster, upgraded(stage, {shared} if shared else None), path)
+        upgrade_cluster(cluster)
+        agree(cluster, upgraded(stage, {shared} if shared else None), f'{path}, after CLUSTER.UPGRADE')
+        if shared:
+            say, (database, key) = speaker(cluster.nodes[0]), shared
+            say('SELECT', database)
+            assert say('DEL', key) == 1 and say('XLEN', key) > 0
+            agree(cluster, {'ask': hidden, 'do': []}, f'{path}, without the string')
 
 
 @traits(tier='default')
@@ -118,12 +130,12 @@ def test_the_log_of_version_1_is_replayed():
 
 @traits(tier='extended')
 def test_the_log_of_scripts_and_transactions_is_replayed():
-    replay_log('log_directed')
+    replay_log('log_directed', (5, 's'))
 
 
 @traits(tier='extended')
 def test_the_log_of_random_commands_is_replayed():
-    replay_log('log_random')
+    replay_log('log_random', (2, 't'))
 
 
 @traits(tier='extended')

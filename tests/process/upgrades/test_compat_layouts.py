@@ -3,9 +3,9 @@ import os
 
 from harness import Cluster, released
 from support.backups import back_up, check_restored, rescue, restore
-from support.compat_data import converse, data_sets, open_stored, services_of, speaker
+from support.compat_data import data_sets, open_stored, services_of, speaker
 from support.compat_engine import LAYOUTS, QUEUE, check_engine_is_used
-from support.upgrades import raise_version, start_as
+from support.upgrades import converse, raise_version, start_as
 from traits import traits
 
 TRAITS = traits(tier='full', long_timeout=True)
@@ -39,9 +39,9 @@ def test_backups_of_the_earlier_release_are_restored():
     for path in paths_of(lambda layout: True):
         old, stages = open_stored(path)
         with old, Cluster(1, start=False) as new:
-            start_as(old, binaries[os.path.basename(os.path.dirname(path))])
+            start_as(old, release := binaries[os.path.basename(os.path.dirname(path))])
             backup = os.path.join(old.base, 'backup')
-            back_up(old, backup)
+            back_up(old, backup, binary=release)
             restore(backup, new)
             check_restored(path, new, stages[0])
             check_engine_is_used(speaker(new.nodes[0]), services_of(*old.nodes), STREAM)

@@ -6,9 +6,9 @@ from harness import Cluster, expect_error
 from queues.test_schedules import SCRIPT, schedules
 from resp import as_map
 from support.backups import check_restored, tool
-from support.compat_data import converse, data_sets, open_stored, speaker
+from support.compat_data import data_sets, open_stored, speaker
 from support.compat_version_10 import INTERVAL_MS, SCHEDULE_STORE
-from support.upgrades import raise_version
+from support.upgrades import converse, raise_version, start_at_the_floor
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -38,7 +38,7 @@ def continue_after_the_upgrade(name):
         cluster, (stored, continued) = open_stored(path)
         assert {reply for command, reply in stored['do'] if command[0] in ('QUEUE.EXTEND', 'QUEUE.ACK', 'QUEUE.NACK')} == {1}
         with cluster:
-            cluster.start()
+            start_at_the_floor(cluster)
             raise_version(cluster, stored, continued)
             check_schedules_continue(cluster)
 
@@ -46,7 +46,7 @@ def continue_after_the_upgrade(name):
 @traits(tier='full')
 def test_workers_continue_before_the_upgrade():
     for path in paths_of('queues'):
-        converse(path, afterwards=raise_version)
+        converse(path)
 
 
 def test_receipts_and_schedules_outlast_the_upgrade():

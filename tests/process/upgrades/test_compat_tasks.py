@@ -7,7 +7,7 @@ from support import node_library
 from support.backups import check_restored, restore, tool
 from support.compat_data import agree, data_sets, matches, open_stored, speaker, stored_backup
 from support.compat_version_12 import LANGUAGES, TIMES, run_shop
-from support.upgrades import raise_version
+from support.upgrades import raise_version, start_at_the_floor
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -70,7 +70,7 @@ def outlast_the_upgrade(name):
     for path in paths_of(name):
         cluster, (stored, continued) = open_stored(path)
         with cluster:
-            cluster.start()
+            start_at_the_floor(cluster)
             raise_version(cluster, stored, continued)
             check_jobs_are_read(cluster.nodes[0])
             check_jobs_are_run(cluster.nodes[0])
@@ -90,7 +90,7 @@ def test_jobs_run_before_the_upgrade():
     for path in paths_of('tasks'):
         cluster, (stored, _) = open_stored(path)
         with cluster:
-            cluster.start()
+            start_at_the_floor(cluster)
             agree(cluster, stored, f'{path}, before CLUSTER.UPGRADE')
             check_jobs_are_read(cluster.nodes[0])
             check_jobs_are_run(cluster.nodes[0])

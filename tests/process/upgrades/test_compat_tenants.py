@@ -9,7 +9,7 @@ from support.compat_contents import Say
 from support.compat_data import agree, data_sets, open_stored, speaker
 from support.compat_version_10 import consume
 from support.compat_version_11 import FULL_OF_KEYS, FULL_OF_MESSAGES, GROUP, LARGEST, LIMITS, TIMES, VALUE, WITHOUT_ROOM, refusal, selected
-from support.upgrades import raise_version
+from support.upgrades import raise_version, start_at_the_floor
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -73,7 +73,7 @@ def outlast_the_upgrade(name: str, check: Callable[[Say], None], recover: Callab
     for path in paths_of(name):
         cluster, (stored, continued) = open_stored(path)
         with cluster:
-            cluster.start()
+            start_at_the_floor(cluster)
             agree(cluster, {**stored, 'do': []}, f'{path}, before CLUSTER.UPGRADE')
             check(speaker(cluster.nodes[0]))
             raise_version(cluster, stored, continued)

@@ -1,6 +1,6 @@
-"""Rolling upgrades from an earlier release, and rollbacks, with clients of every service running throughout.
+"""Rolling upgrades from the last release, and rollbacks, with clients of every service running throughout.
 
-tools/testing/released.py builds the earlier release from the repository's history. Clients may see only lost
+tools/testing/released.py builds that release from the repository's history. Clients may see only lost
 connections, UNCERTAIN, and errors that mean nothing was done. The history checkers of the fault tests verify their
 guarantees.
 """
@@ -12,7 +12,7 @@ from support.archiver import Archiver
 from support.backups import restore
 from support.compat_data import speaker
 from support.gateways import GatewayCluster
-from support.upgrades import fill_logs, start_as, stop
+from support.upgrades import fill_logs, start_as, stop, upgrade_cluster
 from traits import traits
 
 TRAITS = traits(tier='full', long_timeout=True, starts_first=True)
@@ -34,8 +34,8 @@ def kill(node):
     node.kill()
 
 
-def there_and_back(env, end, release=''):
-    old = released(release)
+def there_and_back(env, end):
+    old = released()
     with Cluster(3, env=env, start=False) as cluster:
         start_as(cluster, old)
         with Clients(cluster.nodes) as clients:
@@ -62,30 +62,15 @@ def test_upgrade_with_secrets_and_write_back():
     there_and_back({'PEER_SECRET': 'a secret of all nodes', 'REQUIREPASS': 'of clients', 'CACHE_WRITE_POLICY': 'back'}, stop)
 
 
-def test_upgrade_from_version_6():
-    there_and_back({'GROUPS': '2'}, kill, 'a027c02')
-
-
-def test_upgrade_from_version_9():
-    there_and_back({'GROUPS': '2'}, kill, 'f38ca02')
-
-
-def test_upgrade_from_version_10():
-    there_and_back({'GROUPS': '2'}, kill, '0f1b047')
-
-
-def test_upgrade_from_version_11():
-    there_and_back({'GROUPS': '2'}, kill, '5c298e9')
+@traits(tier='extended')
+def test_upgrade_from_version_12():
+    there_and_back({'GROUPS': '2'}, kill)
 
 
 @traits(tier='extended')
-def test_upgrade_from_version_12():
-    there_and_back({'GROUPS': '2'}, kill, 'd033241')
-
-
-def upgrade_behind_gateways(release):
+def test_upgrade_behind_gateways_and_with_an_archive():
     """Gateways of both releases serve throughout, and the new archiver continues the old one's archive."""
-    old = released(release)
+    old = released()
     with GatewayCluster(3, {'GROUPS': '2', 'REQUEST_TIMEOUT': '30s'}, start=False) as cluster, Cluster(1, start=False) as restored:
         start_as(cluster, old)
         wait_raised(cluster)
@@ -113,50 +98,16 @@ def upgrade_behind_gateways(release):
         assert speaker(restored.nodes[0])('GET', 'last') == 'write'
 
 
-def test_upgrade_from_version_10_behind_gateways_and_with_an_archive():
-    upgrade_behind_gateways('0f1b047')
-
-
-def test_upgrade_from_version_11_behind_gateways_and_with_an_archive():
-    upgrade_behind_gateways('5c298e9')
-
-
-@traits(tier='extended')
-def test_upgrade_from_version_12_behind_gateways_and_with_an_archive():
-    upgrade_behind_gateways('d033241')
-
-
-def upgrade_under_pbft(release):
-    """Under PBFT the cluster raises its version by itself when the last node is upgraded, so there is no way back."""
-    old = released(release)
+def test_upgrade_under_pbft():
+    old = released()
     with Cluster(4, start=False, pbft=True) as cluster:
         start_as(cluster, old)
         with Clients(cluster.nodes) as clients:
             clients.go_on('the start')
             change(cluster, clients, BINARY, 'the upgrade', stop)
-            wait_raised(cluster)
+            upgrade_cluster(cluster)
             clients.go_on('the new version')
             clients.check()
-
-
-def test_upgrade_from_version_6_under_pbft():
-    upgrade_under_pbft('a027c02')
-
-
-def test_upgrade_from_version_9_under_pbft():
-    upgrade_under_pbft('f38ca02')
-
-
-def test_upgrade_from_version_10_under_pbft():
-    upgrade_under_pbft('0f1b047')
-
-
-def test_upgrade_from_version_11_under_pbft():
-    upgrade_under_pbft('5c298e9')
-
-
-def test_upgrade_from_version_12_under_pbft():
-    upgrade_under_pbft('d033241')
 
 
 def replace_disks(cluster, clients, binary, what):
@@ -172,7 +123,8 @@ def replace_disks(cluster, clients, binary, what):
         clients.go_on(f'{what} of {node.name}')
 
 
-def upgrade_by_snapshots(old):
+def test_upgrade_by_snapshots_from_the_others():
+    old = released()
     with Cluster(3, env={'GROUPS': '2'}, start=False) as cluster:
         start_as(cluster, old)
         with Clients(cluster.nodes) as clients:
@@ -180,23 +132,3 @@ def upgrade_by_snapshots(old):
             replace_disks(cluster, clients, BINARY, 'the upgrade')
             replace_disks(cluster, clients, old, 'the way back')
             clients.check()
-
-
-def test_upgrade_by_snapshots_from_the_others():
-    upgrade_by_snapshots(released())
-
-
-def test_upgrade_from_version_9_by_snapshots():
-    upgrade_by_snapshots(released('f38ca02'))
-
-
-def test_upgrade_from_version_10_by_snapshots():
-    upgrade_by_snapshots(released('0f1b047'))
-
-
-def test_upgrade_from_version_11_by_snapshots():
-    upgrade_by_snapshots(released('5c298e9'))
-
-
-def test_upgrade_from_version_12_by_snapshots():
-    upgrade_by_snapshots(released('d033241'))

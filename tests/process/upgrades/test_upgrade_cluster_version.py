@@ -1,5 +1,5 @@
 """CLUSTER.UPGRADE: when it is refused, and what happens to a node that runs an older release afterwards."""
-from harness import BINARY, CALM, Cluster, acquire, cluster_version, expect_error, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, FLOOR, Cluster, acquire, cluster_version, expect_error, released, retry, wait_for, wait_raised
 from resp import as_map
 from support.status import wait_verdict
 from traits import traits
@@ -20,6 +20,7 @@ def upgrade_but_one(old, cluster):
     for node in cluster.nodes:
         node.start(old)
     cluster.wait_ready()
+    wait_raised(cluster)
     for node in cluster.nodes[:-1]:
         replace(cluster, node, BINARY)
 
@@ -32,17 +33,17 @@ def test_upgrade_is_refused_while_a_member_is_older_or_away():
         with first.client(timeout=20) as client:
             text = expect_error('ERR', retry, client.cmd, 'CLUSTER.UPGRADE')
             assert last.name in text and 'upgrade that node first' in text, text
-            assert cluster_version(first) == 1
+            assert cluster_version(first) == FLOOR
             assert last.terminate() == 0
             text = wait_for('the node to be missed', lambda: expect_error('BUSY', client.cmd, 'CLUSTER.UPGRADE'))
             assert last.name in text and 'cannot be reached' in text, text
-            assert cluster_version(first) == 1
+            assert cluster_version(first) == FLOOR
             last.start(old)  # The refused upgrade changed nothing, so the old binary still starts.
             cluster.wait_ready()
             replace(cluster, last, BINARY)
-            wait_verdict([first], r'OK: .*; cluster version 1 can be raised to \d+ ')
-            wait_for('the metric', lambda: first.metric('synaxis_cluster_version_supported') > 1)
-            assert first.metric('synaxis_cluster_version{') == 1
+            wait_verdict([first], rf'OK: .*; cluster version {FLOOR} can be raised to \d+ ')
+            wait_for('the metric', lambda: first.metric('synaxis_cluster_version_supported') > FLOOR)
+            assert first.metric('synaxis_cluster_version{') == FLOOR
             wait_for('the cluster to be raised', lambda: client.cmd('CLUSTER.UPGRADE') == 'OK')
         wait_raised(cluster)
         assert 'can be raised' not in wait_verdict([first], 'OK')
@@ -64,7 +65,7 @@ def test_upgrade_keeps_older_programs_out_and_loses_nothing():
         assert last.terminate() == 0
         last.start(old)
         assert last.wait(20) == TOO_OLD
-        assert 'start the newer version of the program' in last.log().splitlines()[-1], last.log()[-400:]
+        assert 'written by a newer program' in last.log().splitlines()[-1], last.log()[-400:]
         last.start(BINARY)
         cluster.wait_ready()
         with last.client() as other:

@@ -1,4 +1,4 @@
-"""Every command, route, metric, setting and flag of an earlier release still exists. Additions are allowed."""
+"""Every command, route, metric, setting and flag of the last release still exists. Additions are allowed."""
 import json
 import lzma
 import pathlib
@@ -9,7 +9,7 @@ from support.compat_data import FOLDER
 from support.upgrades import offered, settings
 from traits import traits
 
-TRAITS = traits(tier='full')
+TRAITS = traits(tier='extended')
 
 WORDS_FOR_PEOPLE = ('summary', 'description', 'example', 'info', 'title')
 SETTINGS_THAT_FOLLOW_THE_MEMORY = ('CLIENT_MEMORY', 'LOCK_MEMORY', 'QUEUE_MEMORY', 'CACHE_MEMORY', 'SCRIPT_MEMORY', 'CACHE_SIZE')
@@ -45,18 +45,6 @@ def required(http):
     return found
 
 
-def as_3_1(described):
-    """Converts OpenAPI 3.0's `nullable` to its 3.1 form."""
-    if isinstance(described, list):
-        return [as_3_1(one) for one in described]
-    if not isinstance(described, dict):
-        return described
-    new = {name: as_3_1(value) for name, value in described.items() if name != 'nullable'}
-    if described.get('nullable') and 'type' in new:
-        new['type'] = [new['type'], 'null']
-    return new
-
-
 def let_requests_take_more(http):
     """Removes `required` and `additionalProperties: false` from request schemas. Relaxing them breaks no client."""
     for methods in http['paths'].values():
@@ -88,26 +76,17 @@ def check_is_kept(old, new):
     paths = old['http']['paths']
     places += [f'HTTP requests must have more: {one}' for one in required(new['http']) - required(old['http']) if one[1] in paths.get(one[0], {})]
     let_requests_take_more(old['http'])
-    old['http'] = {**as_3_1(old['http']), 'openapi': new['http']['openapi']}
     places += [place for place in missing(old, new) if place not in INTENDED_BREAKS]
     assert not places, f'{len(places)} things are gone or changed:\n' + '\n'.join(places[:40])
 
 
-def test_upgrade_keeps_all_that_programs_use():
-    check_is_kept(offered(released()), offered(BINARY))
-
-
-@traits(tier='extended')
 def test_upgrade_keeps_the_stored_interfaces():
-    """tests/compat/make_interfaces.py has recorded them, so their releases need not be built."""
-    paths = sorted(pathlib.Path(FOLDER).glob('*/interfaces/server.json.xz'))
-    assert paths
-    for path in paths:
-        stored = json.loads(lzma.decompress(path.read_bytes()))
-        check_is_kept(without_sizes_of_this_machine(stored), without_sizes_of_this_machine(offered(BINARY)))
+    """tests/compat/make_interfaces.py has recorded them."""
+    [path] = pathlib.Path(FOLDER).glob('*/interfaces/server.json.xz')
+    stored = json.loads(lzma.decompress(path.read_bytes()))
+    check_is_kept(without_sizes_of_this_machine(stored), without_sizes_of_this_machine(offered(BINARY)))
 
 
-@traits(tier='extended')
 def test_upgrade_keeps_the_default_settings_of_version_12():
     """Both programs run on this machine, so CACHE_MEMORY is compared too. The changelog explains the defaults that changed."""
     changed = {*REMOVED_SETTINGS, *SETTINGS_THAT_FOLLOW_THE_MEMORY} - {'CACHE_MEMORY'}
@@ -115,11 +94,11 @@ def test_upgrade_keeps_the_default_settings_of_version_12():
     assert missing(kept, settings(BINARY)) == []
 
 
-def check_command_line(old):
-    """The CLI of the earlier release, like the current one, works against nodes that run this binary."""
+def test_upgrade_leaves_the_older_command_line_useful():
+    """The CLI of the last release, like the current one, works against nodes that run this binary."""
     with Cluster(3, env=CALM) as cluster:
         nodes = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
-        for number, binary in enumerate((old, BINARY)):
+        for number, binary in enumerate((released(), BINARY)):
             def does(*words, binary=binary, said=''):
                 done = subprocess.run([binary, *words, '--nodes', nodes], capture_output=True, text=True, check=False, timeout=60 * SLOW)
                 assert done.returncode == 0 and said in done.stdout, (words, done)
@@ -133,24 +112,3 @@ def check_command_line(old):
             does('cache', 'set', 'key', f'value {number}')
             does('cache', 'get', 'key', said=f'value {number}')
             does('cache', 'state', 'key')
-
-
-def test_upgrade_leaves_the_older_command_line_useful():
-    check_command_line(released())
-
-
-def test_upgrade_leaves_the_command_line_of_version_9_useful():
-    check_command_line(released('f38ca02'))
-
-
-def test_upgrade_leaves_the_command_line_of_version_10_useful():
-    check_command_line(released('0f1b047'))
-
-
-def test_upgrade_leaves_the_command_line_of_version_11_useful():
-    check_command_line(released('5c298e9'))
-
-
-@traits(tier='extended')
-def test_upgrade_leaves_the_command_line_of_version_12_useful():
-    check_command_line(released('d033241'))

@@ -1,11 +1,11 @@
-"""Clusters of every NODE_TYPE layout are upgraded node by node under load, keep their data, and then use the command engine."""
-from harness import BINARY, Cluster, needs_one_program, released, wait_for, wait_raised
+"""Clusters of every NODE_TYPE layout are upgraded from older releases under load, keep their data, and then use the command engine."""
+from harness import Cluster, needs_one_program, released, wait_raised
 from support.all_clients import Clients
 from support.compat_contents import FAR
 from support.compat_data import agree, answer, restart, services_of, speaker, steady
 from support.compat_engine import CACHE, LAYOUTS, QUEUE, check_engine_is_used
 from support.compat_streams import add_stream, in_database, stream_questions
-from support.upgrades import OVERLAPPING, node_types, start_as, stop
+from support.upgrades import OVERLAPPING, node_types, replace_all, start_as, upgrade_cluster
 from traits import traits
 
 TRAITS = traits(tier='full', long_timeout=True)
@@ -61,15 +61,10 @@ def upgrade(release, layout, env=None, pbft=False):
         wait_raised(cluster)
         stored = fill(cluster, layout)
         with Clients(cluster.nodes, light=True) as clients:
-            for node in cluster.nodes:
-                clients.go_on(f'the steps before the upgrade of {node.name}', 10)
-                stop(node)
-                node.start(BINARY)
-                cluster.wait_ready()
+            clients.go_on('the start', 10)
+            replace_all(cluster)
             clients.go_on('the upgrade of all nodes', 10)
-            say = speaker(cluster.nodes[0])
-            wait_for('the cluster to be raised', lambda: pbft or say('CLUSTER.UPGRADE') == 'OK')
-            wait_raised(cluster)
+            upgrade_cluster(cluster)
             clients.go_on('CLUSTER.UPGRADE', 30)
             clients.check()
         agree(cluster, stored, 'after the upgrade')

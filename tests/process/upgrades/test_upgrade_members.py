@@ -2,6 +2,7 @@
 from harness import BINARY, CALM, Cluster, Node, acquire, expect_error, free_port, released, retry, wait_for
 from history import Load
 from resp import as_map
+from support.upgrades import replace_all
 from traits import traits
 
 TRAITS = traits(tier='full')
@@ -58,24 +59,23 @@ def test_upgrade_and_adding_an_older_node():
 
 
 def test_changing_the_replication_factor_after_an_upgrade():
-    """The older release did not store group membership.
+    """Release 0.3.0 did not store group membership.
 
     After the upgrade it is in each group's log, so a new REPLICATION_FACTOR moves replicas one step at a time.
     """
     with Cluster(3, env={'GROUPS': '6', **CALM}, start=False) as cluster:
         for node in cluster.nodes:
-            node.start(released())
+            node.start(released('3d04532'))
         cluster.wait_ready()
         acquire(cluster.nodes[0].client(), 'payroll', 'OWNER', 'alice', 'TTL', 600000)
-        for settings in ({}, {'REPLICATION_FACTOR': '1'}):
-            for node in cluster.nodes:
-                assert node.terminate() == 0
-                node.env.update(settings)
-                node.start()
-                cluster.wait_ready()
-                for asked in cluster.nodes:
-                    expect_error('LOCKED', retry, asked.client().cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')
+        replace_all(cluster)
+        for node in cluster.nodes:
+            assert node.terminate() == 0
+            node.env['REPLICATION_FACTOR'] = '1'
+            node.start()
+            cluster.wait_ready()
+            for asked in cluster.nodes:
+                expect_error('LOCKED', retry, asked.client().cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')
         with cluster.nodes[0].client() as client:
-            retry(client.cmd, 'CLUSTER.UPGRADE')  # Removed replicas are deleted only after this.
             wait_for('one replica of each group', lambda: all(len(as_map(row)['replicas']) == 1 for row in client.cmd('CLUSTER.GROUPS')), 20)
         expect_error('LOCKED', retry, cluster.nodes[0].client().cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')

@@ -7,22 +7,11 @@ import json
 from harness import BINARY, CALM, Cluster, released, retry, wait_for, wait_raised
 from resp import encode
 from support import compat_contents, compat_version_10, compat_version_11, compat_version_12, compat_version_9
-from support.backups import tool
 from support.compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
-from support.upgrades import start_as, stop
+from support.upgrades import lead_all, start_as, stop
 from traits import traits
 
 TRAITS = traits(tier='full')
-
-
-def lead_all(node):
-    with node.client(proto=3) as client:
-        def leads():
-            others = [row['group'] for row in client.cmd('CLUSTER.GROUPS') if row['leader'] != node.name]
-            for group in others:
-                retry(client.cmd, 'CLUSTER.TRANSFER', group, node.name)
-            return not others
-        wait_for(f'{node.name} to lead every group', leads, 30)
 
 
 def ask(node, commands, keys):
@@ -58,10 +47,9 @@ def replicas_agree(cluster, older, tags, times):
 def test_upgrade_replicas_of_two_programs_agree():
     """Each release forwards requests to the other, and writes log entries that the other applies."""
     old = released()
-    with Cluster(3, env=CALM, start=False) as cluster:
-        for node in cluster.nodes:
-            node.start(old)
-        cluster.wait_ready()
+    with Cluster(3, env=CALM, start=False, sharded=True) as cluster:
+        start_as(cluster, old)
+        wait_raised(cluster)
         newer, older, _ = cluster.nodes
         newer.terminate()
         newer.start(BINARY)
@@ -77,12 +65,11 @@ def test_upgrade_replicas_of_two_programs_agree():
 
 
 def test_replicas_of_two_programs_agree_on_pauses():
-    """At cluster version 9, each release applies the pauses that the other has recorded."""
-    old = released('f38ca02')
+    """Each release applies the pauses that the other has recorded."""
+    old = released()
     with Cluster(2, env={**CALM, **compat_version_9.PAUSE_SETTINGS}, start=False) as cluster:
         start_as(cluster, old)
         say = speaker(cluster.nodes[0])
-        wait_for('version 9', lambda: say('CLUSTER.UPGRADE') == 'OK')
         wait_raised(cluster)
         stop(cluster.nodes[1])
         cluster.nodes[1].start(BINARY)
@@ -90,16 +77,17 @@ def test_replicas_of_two_programs_agree_on_pauses():
         say('LOCK.ACQUIRE', 'clock', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', compat_contents.DAY_MS)
         for leader in cluster.nodes:
             lead_all(leader)
-            compat_version_9.run_long_script(say)
+            compat_version_10.pause(cluster.nodes[0], say)
             compat_version_9.outlast_short_lock(say)
         commands = compat_version_9.pause_questions()
         wrong = differ(commands, *(ask(node, commands, ['progress']) for node in cluster.nodes), (old, BINARY))
         assert not wrong, '\n'.join(wrong)
 
 
-def agree_on_records(release, *contents):
+@traits(tier='extended')
+def test_replicas_of_two_programs_agree_on_queues():
     """At the older cluster version, each release forwards the commands of workers and operators to the other."""
-    old = released(release)
+    old, contents = released(), (compat_version_10, compat_version_11, compat_version_12)
     with Cluster(2, env={**CALM, 'GROUPS': '1'}, start=False) as cluster:
         start_as(cluster, old)
         wait_raised(cluster)
@@ -115,42 +103,13 @@ def agree_on_records(release, *contents):
         assert not wrong, '\n'.join(wrong)
 
 
-def test_replicas_of_two_programs_agree_on_queues_at_version_10():
-    agree_on_records('0f1b047', compat_version_10)
-
-
-def test_replicas_of_two_programs_agree_on_queues_at_version_11():
-    agree_on_records('5c298e9', compat_version_10, compat_version_11)
-
-
-@traits(tier='extended')
-def test_replicas_of_two_programs_agree_on_queues_at_version_12():
-    agree_on_records('d033241', compat_version_10, compat_version_11, compat_version_12)
-
-
-def test_numsub_whole_scans_and_switches_wait_for_version_10():
-    script = ('EVAL', 'return {redis.pcall("PUBSUB", "NUMSUB", "a").err or "counted", redis.call("SSCAN", "s", 0)[1]}', 0)
-    with Cluster(1, env=CALM, start=False) as cluster:
-        node = cluster.nodes[0]
-        start_as(cluster, released('f38ca02'))
-        wait_raised(cluster)
-        retry(node.client().cmd, 'SADD', 's', *range(300))
-        before = node.client().cmd(*script)
-        stop(node)
-        cluster.start()
-        assert retry(node.client().cmd, *script) == before
-        assert 'ERR a switch needs cluster version 10' in tool('switch', '--nodes', f'127.0.0.1:{node.resp}', *node.tls_options(), code=1)
-        retry(node.client().cmd, 'CLUSTER.UPGRADE')
-        wait_for('the new replies', lambda: node.client().cmd(*script) == ['counted', '0'])
-
-
 def test_upgrade_and_back_with_every_record():
     """Until the cluster version is raised, the older release can read all snapshots and log entries of this binary."""
     old = released()
     with Cluster(1, env=CALM, start=False, sharded=True) as cluster:
         node = cluster.nodes[0]
-        node.start(old)
-        wait_for('the older program to have begun a cluster', lambda: speaker(node)('CLUSTER.GROUPS')[0]['commit_index'] >= 2)
+        start_as(cluster, old)
+        wait_raised(cluster)
         assert node.terminate() == 0
         cluster.start()
         say = speaker(node)

@@ -1,4 +1,4 @@
-"""The moment at which a cluster switches to the command engine. Clients get no errors, and their pipelines keep their order.
+"""The moment at which CLUSTER.UPGRADE takes effect. Clients get no errors, and their pipelines keep their order.
 
 The links between the nodes are slowed down, so that commands are in flight and the nodes disagree on the version for a while.
 """
@@ -6,18 +6,17 @@ import contextlib
 import itertools
 import threading
 
-from harness import BINARY, CALM, PBFT, SLOW, cluster_version, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import CALM, PBFT, SLOW, needs_one_program, needs_raft, released, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import RespError, encode, text
 from support.compat_engine import LOCKS, QUEUE
 from support.large_values import MB, get, value_of
-from support.upgrades import OVERLAPPING, node_types
+from support.upgrades import OVERLAPPING, node_types, replace_all, start_as, upgrade_cluster
 from traits import traits
 
 TRAITS = traits(tier='full', pbft=True)
 
 INCREMENT = "return redis.call('INCR', KEYS[1])"
-VERSIONS = {'a027c02': 6, '68e3423': 8}
 
 
 def send(client, commands):
@@ -172,14 +171,6 @@ def watching_a_stream_that_changes_after(node, client, other, name):
     expect(client, [(('MULTI',), 'OK'), (('DEL', name), 'QUEUED'), (('EXEC',), None)])
 
 
-def watching_a_stream_apart_from_the_keys(node, client, other, name):
-    other.cmd('XADD', name, '1-1', 'f', 'v')
-    client.cmd('WATCH', name)
-    yield
-    other.cmd('XADD', name, '2-1', 'f', 'v')
-    expect(client, [(('MULTI',), 'OK'), (('SET', f'{{{name}}}done', 1), 'QUEUED'), (('EXEC',), None)])
-
-
 def scanning(node, client, other, name):
     names = {f'{name}:{number}' for number in range(8)}
     for stream in names:
@@ -250,32 +241,14 @@ INTERRUPTED = (inside_multi, watching, watching_a_key_that_changes_before, watch
                blocked_on_an_absent_stream, blocked_in_xreadgroup, uploading, with_a_loaded_script, with_a_cached_copy)
 
 
-def replace(cluster, node):
-    assert node.terminate() == 0
-    node.start(BINARY)
-    cluster.wait_ready()
-
-
-def prepare(cluster, release):
-    """Begins the cluster with a release and replaces its nodes. Under PBFT one backup is left, whose replacement raises the version."""
-    old = released(release)
-    for node in cluster.nodes:
-        node.start(old)
-    cluster.wait_ready()
-    wait_raised(cluster)
-    remaining = list(cluster.nodes)
-    while len(remaining) > PBFT:
-        leader = cluster.leader()
-        replace(cluster, remaining.pop(remaining.index(leader) if leader in remaining else 0))
-    return remaining
-
-
-def switch(settings, release='a027c02', layout=(), rounds=PIPELINES, activities=INTERRUPTED):
+def switch(settings, layout=(), rounds=PIPELINES, activities=INTERRUPTED):
     needs_one_program('this test has its own')
     settings = {**CALM, 'GROUPS': '3', 'REQUEST_TIMEOUT': str(int(10000 * SLOW)), **settings}
     with ProxiedCluster(len(layout) or 3 + PBFT, settings, start=False, per_node=node_types(layout)) as cluster, contextlib.ExitStack() as connections:
-        old_nodes = prepare(cluster, release)
-        nodes = [node for node in cluster.nodes if node not in old_nodes]
+        start_as(cluster, released())
+        wait_raised(cluster)
+        replace_all(cluster)
+        nodes = cluster.nodes
         other, interrupted = connections.enter_context(nodes[0].client(proto=3)), []
         for node, begin in itertools.product(nodes, activities):
             interrupted.append(begin(node, connections.enter_context(node.client()), other, f'{begin.__name__}-{node.name}'))
@@ -283,11 +256,7 @@ def switch(settings, release='a027c02', layout=(), rounds=PIPELINES, activities=
         cluster.proxy.isolate(next(node for node in nodes if node is not cluster.leader()).name, delay=(0.005, 0.02))
         pipelines = [Pipeline(node, make_round) for node in nodes for make_round in rounds]
         wait_for_rounds(pipelines, 'before the switch')
-        assert {cluster_version(node) for node in cluster.nodes} == {VERSIONS[release]}
-        for node in old_nodes:
-            replace(cluster, node)
-        assert PBFT or retry(other.cmd, 'CLUSTER.UPGRADE') == 'OK'
-        wait_raised(cluster)
+        upgrade_cluster(cluster)
         wait_for_rounds(pipelines, 'after the switch')
         for pipeline in pipelines:
             pipeline.stopping = True
@@ -308,22 +277,14 @@ def test_clients_do_not_notice_the_switch_with_write_back():
     switch({'CACHE_WRITE_POLICY': 'back'})
 
 
-def switch_with_streams_apart(settings, release):
+def test_the_switch_with_three_node_types():
     needs_raft('all nodes have the same NODE_TYPE')
     rounds = [stream_transactions, *(make_round for make_round in PIPELINES if make_round is not transactions)]
     activities = [begin for begin in INTERRUPTED if begin not in (inside_multi, watching, watching_a_stream_that_changes_after)]
-    activities += [inside_multi_on_the_queue, scanning, watching_an_existing_key, watching_a_stream_apart_from_the_keys]
-    switch({'GROUPS': '6', **settings}, release, OVERLAPPING, rounds, activities)
-
-
-def test_the_switch_with_three_node_types():
-    switch_with_streams_apart({}, '68e3423')
-
-
-def test_the_switch_with_three_node_types_and_write_back():
-    switch_with_streams_apart({'CACHE_WRITE_POLICY': 'back'}, 'a027c02')
+    activities += [inside_multi_on_the_queue, scanning, watching_an_existing_key]
+    switch({'GROUPS': '6'}, OVERLAPPING, rounds, activities)
 
 
 def test_the_switch_without_a_cache():
-    switch({}, '68e3423', [[LOCKS, QUEUE]] * (3 + PBFT), (stream_transactions, appends, consumer_groups),
+    switch({}, [[LOCKS, QUEUE]] * (3 + PBFT), (stream_transactions, appends, consumer_groups),
            (inside_multi_on_the_queue, blocked_in_xread, blocked_on_an_absent_stream, blocked_in_xreadgroup))
