@@ -51,6 +51,7 @@ def commands(say: Say) -> tuple[list[Command], list[Command]]:
     names = [f'{{{tag}}}{when}' for when in TIMES for tag in all_tags(say)]
     reads = [read for name in names for read in (['GET', f'{name}:key'], ['XRANGE', f'{name}:stream', '-', '+'], ['LOCK.INFO', f'{name}:lock'],
                                                  ['QUEUE.PEEK', f'{name}:jobs', 0, 0, 'COUNT', 10])]
+    reads = [read for read in reads if read[0] != 'XRANGE' or say(*read)]  # idle_groups() stores no streams.
     return reads, [['QUEUE.CONSUME', f'{name}:jobs', 'GROUP', 'workers', 'CONSUMER', 'one', 'COUNT', 10, 'BLOCK', 5000] for name in names]
 
 
