@@ -19,7 +19,6 @@
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/memory_policy.h"
-#include "nodes/service_calls.h"
 #include "utils/compare.h"
 
 enum {
@@ -157,7 +156,7 @@ static uint64_t measure_exempt(struct node *n)
             staying += s->restored_bytes;
             staying_now += bytes;
         }
-        if (!floor_covers_replica(g) || streams_await_adoption(g)) {
+        if (floor_converts_replica(g)) {
             s->restored_limit = 0; /* Raising the replica makes it count more, so it is measured again. */
         }
     }
@@ -167,12 +166,17 @@ static uint64_t measure_exempt(struct node *n)
     return leaving + excess;
 }
 
-static void deduct_exempt(const struct node_group *g, uint64_t exempt, struct memory_view *view)
+static void deduct_exempt(const struct node *n, const struct node_group *g, uint64_t exempt, struct memory_view *view)
 {
-    uint64_t of_others = min_u64(exempt, view->others);
+    /* A node that still awaits or converts its data reports that it is empty, because its leader would otherwise evict
+     * to make up for the difference between their replicas. */
+    bool is_complete = g->applied > 0;
+    for (uint32_t i = 0; i < n->opt.groups && is_complete; i++) {
+        is_complete = !floor_converts_replica(&n->groups[i]);
+    }
+    uint64_t of_others = is_complete ? min_u64(exempt, view->others) : 0;
     view->limit += exempt - of_others;
-    /* A replica that still awaits its data reports an empty node, or its leader would evict to make that data fit. */
-    view->others = g->applied > 0 ? view->others - of_others : 0;
+    view->others = is_complete ? view->others - of_others : 0;
 }
 
 /* --- Databases (docs/internals/cache.md, "Memory by database") */
@@ -487,7 +491,7 @@ static void update_bounds(struct node *n, uint64_t ignored)
             deduct_overdrafts(overdrawn, g, &view);
         }
         if (exempts) {
-            deduct_exempt(g, exempt, &view);
+            deduct_exempt(n, g, exempt, &view);
         }
         view = has_only_streams(n, i) ? stream_group_view(n, own) : view;
         q->sharing.seen_bytes = own;

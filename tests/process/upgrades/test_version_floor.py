@@ -2,7 +2,7 @@
 import os
 
 from harness import CALM, RELEASE_VERSIONS, Cluster, cluster_version, expect_error, released, retry, wait_for
-from support.compat_data import FOLDER, open_stored
+from support.compat_data import FOLDER, answer, open_stored
 from support.upgrades import start_as, stop
 from traits import traits
 
@@ -124,15 +124,14 @@ def test_a_node_beside_each_older_release_changes_nothing():
 
 @traits(tier='full', long_timeout=True)
 def test_the_raise_evicts_nothing():
-    """Cluster version 6 does not count streams in CACHE_MEMORY, so these data exceed it only after the raise."""
-    keys = 3000
+    """Cluster version 6 does not count streams in CACHE_MEMORY, so a full cache exceeds it after the raise."""
     with Cluster(3, env={**CALM, 'CACHE_MEMORY': '16mb'}, start=False) as cluster:
         start_as(cluster, released('a027c02'))
         with cluster.nodes[0].client() as client:
-            for number in range(keys):
-                retry(client.cmd, 'SET', f'key{number}', 'x' * 4000)
             for number in range(900):
-                retry(client.cmd, 'XADD', f'stream{number}', '*', 'field', 'x' * 4000)
+                retry(client.cmd, 'XADD', f'stream{number}', '*', 'field', 'x' * 400)
+            stored = sum(answer(client, ['SET', f'key{number}', 'x' * 4000]) == 'OK' for number in range(5000))
+        assert 3000 < stored < 5000
         for node in cluster.nodes:
             stop(node)
             node.env['MAXMEMORY_POLICY'] = 'allkeys-lru'
@@ -140,4 +139,5 @@ def test_the_raise_evicts_nothing():
         wait_for('the excess to be noticed', lambda: any('They are kept' in node.log() for node in cluster.nodes))
         for node in cluster.nodes:
             wait_for('the raise to settle', lambda node=node: 'have all their replicas' in node.log(), 40)
-        assert say(cluster.nodes[0], 'DBSIZE') == keys + 900
+        kept = say(cluster.nodes[0], 'DBSIZE')
+        assert kept == stored + 900, (kept, stored)

@@ -6,18 +6,15 @@
  *
  * The cases are these:
  *
- * - a new mixed cluster: It starts at version 9 or later. A Byzantine member that reports 6 to 8 splits it; create
- *   it again.
- * - mixed peers below version 9: They refuse each other.
+ * - a new mixed cluster: It never has a bound entry.
+ * - mixed peers with data from below version 9: They refuse each other.
  * - a node of the other kind joins later: Members first replace their old entries by snapshots. One that is down
  *   meanwhile may need a wipe.
  * - a data directory is moved: Its `KNOWN` file names the processor. The other kind refuses it if it has old
  *   entries.
  *
- * Nodes keep log entries from before cluster version 9 from being applied on both arm64 and x86-64, but miss two
- * cases. Under PBFT, a joining node may receive such entries if all members restart between the upgrade to version 9
- * and the next stable checkpoint. And older releases do not report their processor, so peers guess it. A wrong guess
- * is noticed only when the replicas' states differ. */
+ * One case is missed. Under PBFT, a joining node may receive bound entries if all members restart between the raise and
+ * the next stable checkpoint. */
 #include "nodes/base_node/membership/processors.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -136,7 +133,7 @@ bool processors_admit_entry(struct node *n, struct node_group *g, uint32_t previ
 
 void processors_encode(const struct node *n, struct buf *op)
 {
-    if (n->opt.version_max >= FEATURE_PORTABLE_SCRIPTS && n->opt.processor != PROCESSOR_UNKNOWN) {
+    if (n->opt.processor != PROCESSOR_UNKNOWN) {
         buf_put_u8(op, (uint8_t)n->opt.processor);
         buf_put_u8(op, node_is_bound(n));
         buf_put_u64(op, n->opt.portable_fingerprint);
@@ -152,48 +149,17 @@ void processors_decode(struct node_peer *p, struct reader *r)
     p->processor = r->ok ? reported : (struct peer_processor){0};
 }
 
-/* Returns the processor of the members whose release cannot report it. A node with data of the cluster has been running
- * beside them, so they have its own. An empty node asks the members that have such data, and otherwise assumes the only
- * processor on which those releases were tested. Under PBFT, the faulty members alone cannot make it assume another
- * processor than its own, which would keep it out of the cluster. */
-static enum processor unreported_processor(const struct node *n)
-{
-    if (!n->bootstrap.started_empty || n->cluster_version > n->faults->first_version) {
-        return n->opt.processor;
-    }
-    uint32_t n_others = 0, n_faulty = consensus_is_bft(n->opt.protocol) ? (n->opt.n_members - 1) / 3 : 0;
-    for (const struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
-        bool has_data =
-            p->member.id != 0 && p->processor.kind != PROCESSOR_UNKNOWN && (p->processor.is_bound || !p->fresh);
-        if (has_data && (p->processor.kind == n->opt.processor || ++n_others > n_faulty)) {
-            return p->processor.kind;
-        }
-    }
-    return PROCESSOR_X86_64;
-}
-
 bool processors_refuse(struct node *n, const struct node_peer *p, char why[static PROCESSOR_REFUSAL_BYTES])
 {
     enum processor own = n->opt.processor, kind = p->processor.kind;
-    if (own == PROCESSOR_UNKNOWN || kind == own || p->version_max < FEATURE_SCRIPTS) {
+    if (own == PROCESSOR_UNKNOWN || kind == own || (!p->processor.is_bound && !node_is_bound(n))) {
         return false;
     }
-    if (kind == PROCESSOR_UNKNOWN) {
-        snprintf(why, PROCESSOR_REFUSAL_BYTES,
-                 "its release does not report its processor, which is assumed to be %s, and below cluster version 9 "
-                 "scripts have other results on this node's %s: if the cluster runs on %s, first upgrade a member "
-                 "that keeps its data directory; otherwise upgrade all and run CLUSTER.UPGRADE",
-                 name_of(unreported_processor(n)), name_of(own), name_of(own));
-        return unreported_processor(n) != own;
-    }
-    if (!p->processor.is_bound && !node_is_bound(n)) {
-        return false;
-    }
-    n->processors.awaited_until_ms = n->cluster_version >= FEATURE_PORTABLE_SCRIPTS ? n->now_ms + AWAITED_MS : 0;
+    n->processors.awaited_until_ms = n->now_ms + AWAITED_MS;
     snprintf(why, PROCESSOR_REFUSAL_BYTES,
-             "it runs on %s and this node on %s, where scripts have other results below cluster version 9: upgrade the "
-             "cluster on one kind of processor and run CLUSTER.UPGRADE; the other kind can then join, as soon as the "
-             "members have replaced their older entries by snapshots",
+             "it runs on %s and this node on %s, where scripts have other results below cluster version 9: start the "
+             "old data on one kind of processor; the other kind can join as soon as the members have replaced their "
+             "older entries by snapshots",
              name_of(kind), name_of(own));
     return true;
 }
@@ -211,15 +177,12 @@ bool processors_want_snapshot(const struct node *n, const struct node_group *g)
            (g->checkpoints != NULL ? group_is_bound(g) : g->bound_index > g->snapshot_index);
 }
 
-/* An idle Raft group needs an entry to reach the cluster's version, and keeps entries in memory after a snapshot. */
-static void drop_bound_entries(struct node *n, struct node_group *g)
+/* A Raft group keeps entries in memory after a snapshot. */
+static void drop_bound_entries(struct node_group *g)
 {
     struct consensus_status st;
     consensus_status(g->consensus, &st);
-    if (version_is_bound(g->cluster_version) && g->leads && g->ready && st.last == g->applied) {
-        cluster_version_propose(n, g, n->cluster_version);
-        group_touch(n, g);
-    } else if (st.first <= g->bound_index && g->bound_index <= g->snapshot_index && g->bound_index <= st.durable) {
+    if (st.first <= g->bound_index && g->bound_index <= g->snapshot_index && g->bound_index <= st.durable) {
         consensus_forget(g->consensus, g->bound_index + 1);
     }
 }
@@ -244,7 +207,7 @@ void processors_duty(struct node *n)
     }
     for (uint32_t i = 0; i < n->opt.groups && n->now_ms < n->processors.awaited_until_ms; i++) {
         if (n->groups[i].hosted && n->groups[i].checkpoints == NULL) {
-            drop_bound_entries(n, &n->groups[i]);
+            drop_bound_entries(&n->groups[i]);
         }
     }
     /* A node that was empty when it was linked may since have received bound entries from a third node. */

@@ -11,10 +11,10 @@
 struct node_group;
 struct node_peer;
 
-/* What a peer has reported about its program. All of it is zero for a release before cluster version 9. */
+/* What a peer has reported about its program. */
 struct peer_processor {
     enum processor kind;
-    bool is_bound;        /* The peer holds bound entries, or its cluster may still write some. */
+    bool is_bound;        /* The peer holds bound entries, or its cluster may have some. */
     uint64_t fingerprint; /* Its node_options.portable_fingerprint. */
 };
 

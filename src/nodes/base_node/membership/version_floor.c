@@ -12,6 +12,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 #include "utils/mutant.h"
 
 #include <stdio.h>
@@ -26,6 +27,11 @@ bool floor_is_reached(const struct node *n)
 bool floor_covers_replica(const struct node_group *g)
 {
     return g->cluster_version >= CLUSTER_VERSION_FLOOR;
+}
+
+bool floor_converts_replica(const struct node_group *g)
+{
+    return g->hosted && g->applied > 0 && (!floor_covers_replica(g) || streams_await_adoption(g));
 }
 
 bool floor_is_dormant(const struct node *n)

@@ -28,6 +28,9 @@ bool floor_is_reached(const struct node *n);
  * any other replica may only be replayed into, and must not answer reads or predict results. */
 bool floor_covers_replica(const struct node_group *g);
 
+/* Returns true if the node has a replica of the group whose old data will count more memory once it has been raised. */
+bool floor_converts_replica(const struct node_group *g);
+
 /* Returns true if this Raft member has not reached the floor. Its replicas then neither vote nor receive entries. */
 bool floor_is_dormant(const struct node *n);
 

@@ -32,7 +32,7 @@ void restored_duty(struct node *n)
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
         bool belongs_here = config_find(&g->placement, n->opt.self) >= 0;
         is_quiet = is_quiet && g->hosted == belongs_here && (!g->hosted || placement_is_reached(g));
-        is_quiet = is_quiet && (!g->hosted || (floor_covers_replica(g) && !streams_await_adoption(g)));
+        is_quiet = is_quiet && !floor_converts_replica(g);
         if (group_leads(g) && restored_awaits_replicas(n, g)) {
             locks_restart_ttls(n, g); /* The holders cannot renew their locks yet. */
             group_touch(n, g);
