@@ -376,13 +376,6 @@ void consensus_set_wall_clock(struct consensus *c, uint64_t wall_ms)
     }
 }
 
-void consensus_enable_pre_vote(struct consensus *c)
-{
-    if (c->protocol->enable_pre_vote != NULL) {
-        c->protocol->enable_pre_vote(c->replica);
-    }
-}
-
 void consensus_enable_lazy_verification(struct consensus *c)
 {
     if (c->protocol->enable_lazy_verification != NULL) {

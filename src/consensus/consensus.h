@@ -138,7 +138,6 @@ struct consensus_status {
     int64_t clock_off_ms;  /* where replicas may lie: others go on with times that this clock refuses; it is so far ahead of them. 0: it is right */
     uint64_t refused[CONSENSUS_REFUSALS]; /* likewise */
     const char *why_no_leader; /* one sentence, NULL when there is one */
-    bool follows;           /* no leader of its own now, but it applies what the others decide */
     bool catching_up;       /* It has not yet reached what its leader, or under PBFT its peers, had committed a moment ago. */
     bool halted;            /* Under PBFT: it has stopped because its history conflicts with that of the others. */
     uint32_t state_mismatches; /* Under PBFT: how often its state has differed from a stable checkpoint. */
@@ -327,11 +326,9 @@ bool consensus_take_latency(struct consensus *c, uint64_t *ms);
 enum { CONSENSUS_DIGEST_BYTES = 32 };
 void consensus_digest(const struct pbft_crypto *c, slice_t bytes, uint8_t out[CONSENSUS_DIGEST_BYTES]); /* what names a part */
 void consensus_set_wall_clock(struct consensus *c, uint64_t wall_ms); /* before each step, tick and proposal */
-/* Tells a PBFT replica that all members understand SUSPECT. Raft always uses its pre-vote and ignores this call. */
-void consensus_enable_pre_vote(struct consensus *c);
 /* Lets a PBFT replica store certificates whose signatures it has not verified yet. Raft ignores this call. */
 void consensus_enable_lazy_verification(struct consensus *c);
-/* Tells a PBFT replica that all members understand timestamps in runs of requests. Raft ignores this call. */
+/* Lets a PBFT replica put timestamps into its runs of requests. Raft ignores this call. */
 void consensus_enable_run_times(struct consensus *c);
 /* What the requests of this node's present life bear as their origin (struct request_id); 0: whatever the node likes. */
 uint64_t consensus_origin(const struct consensus *c);

@@ -96,7 +96,6 @@ struct protocol {
     /* Functions for PBFT only: wall time, the sender ID that this node's requests carry (`origin`), checkpoints and
      * state transfer. */
     void (*set_wall_clock)(struct replica *r, uint64_t wall_ms);
-    void (*enable_pre_vote)(struct replica *r);
     void (*enable_lazy_verification)(struct replica *r);
     void (*enable_run_times)(struct replica *r);
     uint64_t (*origin)(const struct replica *r);

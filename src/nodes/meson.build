@@ -44,6 +44,7 @@ service_files += files(
   'base_node/membership/bootstrap.c',
   'base_node/membership/cluster_meta.c',
   'base_node/membership/cluster_version.c',
+  'base_node/membership/version_reports.c',
   'base_node/membership/creation_settings.c',
   'base_node/membership/engine_version.c',
   'base_node/membership/keyspace_layout.c',

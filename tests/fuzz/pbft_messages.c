@@ -11,7 +11,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { SELF = 1, N = 4, TICK_MS = 40 };
-enum local_event { LOCAL_PROPOSE = 1, LOCAL_ENABLE_PRE_VOTE = 2 };
+enum local_event { LOCAL_PROPOSE = 1 };
 
 static void weak_hash(void *ctx, slice_t bytes, struct pbft_digest *out)
 {
@@ -102,7 +102,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         slice_t bytes = reader_take(&in, reader_u16(&in));
         now += type == 0 ? TICK_MS : 0;
         pbft_clock(r, now, 999 + now);
-        r->pre_vote |= type == 0 && (from & LOCAL_ENABLE_PRE_VOTE) != 0;
         if (type != 0) {
             pbft_step(r, from, type, bytes);
         } else if ((from & LOCAL_PROPOSE) != 0) {

@@ -108,6 +108,7 @@ test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [
 test('members', executable('test_members', 'test_members.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('state_transfer_bft', executable('test_state_transfer_bft', 'test_state_transfer_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('pauses', executable('test_pauses', 'test_pauses.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
+test('versions_bft', executable('test_versions_bft', 'test_versions_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('bootstrap_bft', executable('test_bootstrap_bft', 'test_bootstrap_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('slow_primary', executable('test_slow_primary', 'test_slow_primary.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 

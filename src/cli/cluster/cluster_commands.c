@@ -269,13 +269,13 @@ static enum step judge_upgrade(struct change *change, struct view *view, struct 
         buf_append_str(text, "the cluster's version is unknown, because this user may not run INFO");
         return STEP_FAILED;
     }
-    enum step step = is_pending && !view->pbft ? judge_findings(change, target, text) : STEP_SEND;
+    enum step step = is_pending ? judge_findings(change, target, text) : STEP_SEND;
     if (step != STEP_SEND) {
         return step;
     }
     buf_printf(text, "%s from version %" PRIu64 " to %" PRIu64,
                change->c->opt.check ? "the cluster can be raised" : "raising the cluster", lowest, target);
-    return view->pbft ? STEP_WAIT : STEP_SEND; /* A PBFT cluster raises its version by itself. */
+    return STEP_SEND;
 }
 
 /* --- Driving a change */

@@ -192,7 +192,7 @@ static void add_pending_upgrade(const struct view *view, struct buf *summary)
         supported = m->newest_version == supported ? supported : VIEW_UNKNOWN;
         current = m->cluster_version != VIEW_UNKNOWN && m->cluster_version > current ? m->cluster_version : current;
     }
-    if (!view->pbft && view->n_led > 0 && supported != VIEW_UNKNOWN && current != 0 && current < supported) {
+    if (view->n_led > 0 && supported != VIEW_UNKNOWN && current != 0 && current < supported) {
         buf_printf(summary, "; cluster version %" PRIu64 " can be raised to %" PRIu64 " (synaxis cluster upgrade)",
                    current, supported);
     }

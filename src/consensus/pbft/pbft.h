@@ -335,11 +335,12 @@ struct pbft {
     /* The number of times that the view change timeout has doubled. */
     uint32_t attempts;
     struct pbft_pace pace;
-    bool pre_vote; /* True if SUSPECT precedes VIEW-CHANGE. The node sets it once all replicas support it. */
     /* True if signatures are verified only when they are needed (pbft.md, N10 and N11). The node sets it once no
      * replica can return to a release that cannot read the resulting certificates. */
     bool lazy_verification;
-    bool run_times; /* True if runs carry timestamps. The node sets it once all replicas support them. */
+    /* True if this replica's runs carry timestamps. The node sets it at the floor version. In a new cluster, which
+     * begins below that, the previous release discards such runs. */
+    bool run_times;
     /* The number of invalid signatures in votes, and in batches, that were found after pbft_step had returned. */
     uint64_t late_bad_votes, late_bad_batches;
     /* True if the replica suspects its view because its own timeout expired, and not only because others do. */

@@ -132,8 +132,8 @@ void pbft_on_stable(struct pbft *r, const struct pbft_cert *c);
 void pbft_stable_written(struct pbft *r);
 
 /* pbft_suspect.c */
-/* Asks the others for a change to `view`, and leaves the current view once a quorum agrees. Without pre_vote the
- * replica leaves at once. `timed_out` makes the next timeout twice as long. */
+/* Asks the others for a change to `view`, and leaves the current view once a quorum agrees. `timed_out` makes the next
+ * timeout twice as long. */
 void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out);
 /* Returns true if this replica has sent SUSPECT for a view that it has not moved to yet. */
 bool pbft_suspects(const struct pbft *r);

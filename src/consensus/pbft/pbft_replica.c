@@ -109,20 +109,6 @@ static const char *why_no_primary(const struct replica *r)
                        : "a view change is in progress: the replicas are choosing the next primary";
 }
 
-/* Returns true if the node counts as ready although this replica waits for a new view while a quorum stays in another.
- * Such a replica does not vote, so normally it is not ready until the primary resigns to let it rejoin. A primary of
- * cluster version 6 or older never does that, and an unready node would block the rolling upgrade that fixes it. */
-static bool follows(const struct pbft *c)
-{
-    uint64_t view;
-    return !c->pre_vote && !c->active && pbft_may_vote(c) && pbft_view_of_others(c, &view);
-}
-
-static void enable_pre_vote(struct replica *r)
-{
-    r->core->pre_vote = true;
-}
-
 static void enable_lazy_verification(struct replica *r)
 {
     r->core->lazy_verification = true;
@@ -157,7 +143,6 @@ static void status(const struct replica *r, struct consensus_status *out)
                                      .lost = c->lost,
                                      .clock_off_ms = c->clock_off_ms,
                                      .why_no_leader = why_no_primary(r),
-                                     .follows = follows(c),
                                      .catching_up = !c->catch_up.done,
                                      .halted = c->halted,
                                      .state_mismatches = c->state_mismatches,
@@ -470,7 +455,6 @@ const struct protocol PBFT = {
     .wants_part = replica_wants_part,
     .send_part = replica_send_part,
     .take_part = replica_take_part,
-    .enable_pre_vote = enable_pre_vote,
     .enable_lazy_verification = enable_lazy_verification,
     .enable_run_times = enable_run_times,
     .request_parts = replica_request_parts,

@@ -192,9 +192,6 @@ const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *ru
         /* The run is a duplicate, follows a gap, or does not fit. Its origin retransmits it if necessary. */
         return NULL;
     }
-    if (run->time_ms != 0 && !r->run_times) {
-        return NULL; /* A replica of an older release could not decode a batch with this run. */
-    }
     if (!pbft_run_verify(r, run)) {
         return "run_signature";
     }

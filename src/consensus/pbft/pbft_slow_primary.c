@@ -82,9 +82,7 @@ void pbft_pace_on_executed(struct pbft *r, const struct pbft_slot *s)
     }
     size_t bytes = s->decided_body != NULL ? s->decided_body->len : 0;
     report_decision(r, s, bytes);
-    if (r->pre_vote) { /* Otherwise a backup that is wrong would leave the view alone. */
-        judge_primary(r, s, bytes);
-    }
+    judge_primary(r, s, bytes);
 }
 
 /* Returns true if this primary has used up its window, although a quorum of the others has moved theirs on. */

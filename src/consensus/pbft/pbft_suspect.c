@@ -45,10 +45,6 @@ void pbft_suspect_send(struct pbft *r)
 /* The replica keeps voting in its view until a quorum wants a later one (pbft.md, V1). */
 void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out)
 {
-    if (!r->pre_vote) {
-        pbft_start_view_change(r, view, timed_out);
-        return;
-    }
     if (!pbft_may_vote(r) || view <= r->view || view > PBFT_NUMBER_MAX) {
         return;
     }

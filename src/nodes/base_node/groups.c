@@ -16,6 +16,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/version_reports.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -215,6 +216,12 @@ uint64_t group_duty_now(const struct node *n, const struct node_group *g)
     return now > wait ? now - wait : 0;
 }
 
+/* Returns true if a PBFT replica is below the floor version. It then orders only the members' reports and votes. */
+static bool waits_for_reports(const struct node *n, const struct node_group *g)
+{
+    return g->checkpoints != NULL && !(floor_is_reached(n) && floor_covers_replica(g));
+}
+
 enum propose_result group_propose(struct node *n, struct node_group *g, slice_t payload, uint64_t *index)
 {
     return group_propose_versioned(n, g, cluster_version_of(n, g), payload, index);
@@ -224,6 +231,9 @@ enum propose_result group_propose_versioned(struct node *n, struct node_group *g
 {
     if (switch_group_refuses(g, false, payload)) {
         return PROPOSE_BUSY; /* The leader's own entries, such as expiries, wait until the group reopens. */
+    }
+    if (waits_for_reports(n, g) && (payload.ptr[0] != SERVICE_META || payload.ptr[1] == META_CLOCK)) {
+        return PROPOSE_CONFIG_PENDING;
     }
     enum propose_result r = g->clock_duty.unproposed_ms != 0 ? group_clock_propose_pause(n, g) : PROPOSE_OK;
     if (r != PROPOSE_OK) {
@@ -289,14 +299,8 @@ static void group_notice(struct node *n, struct node_group *g)
 {
     struct consensus_status st;
     replaced_disk_check_own(n, g);
-    if (n->cluster_version >= FEATURE_PBFT_PRE_VOTE) {
-        consensus_enable_pre_vote(g->consensus);
-    }
-    if (n->cluster_version >= FEATURE_PBFT_LAZY_VERIFICATION) {
-        consensus_enable_lazy_verification(g->consensus);
-    }
-    if (n->cluster_version >= FEATURE_BOUNDED_PAUSES) {
-        consensus_enable_run_times(g->consensus);
+    if (g->checkpoints != NULL) {
+        version_reports_enable_formats(n, g);
     }
     consensus_status(g->consensus, &st);
     bool leads = st.leads, led = g->leads;
@@ -408,6 +412,9 @@ void group_deliver(struct node *n, struct node_group *g)
     settled_advance(n, g);
     reads_confirmed(g);
     reads_serve(n, g);
+    if (waits_for_reports(n, g)) {
+        return;
+    }
     services_each(s) {
         if (g->leads && (*s)->propose_due != NULL) {
             (*s)->propose_due(n, g);

@@ -278,10 +278,6 @@ static void handle_cluster_transfer(struct call *c)
 
 static void handle_cluster_upgrade(struct call *c)
 {
-    if (consensus_is_bft(c->n->opt.protocol)) {
-        call_error(c, "ERR", "with CONSENSUS_TYPE=pbft this happens by itself, as soon as all nodes run a newer program");
-        return;
-    }
     if (cluster_version_leader_is_older(c->n, c->reply)) {
         return;
     }

@@ -37,7 +37,7 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
         snprintf(why, size, "group %u: this data directory was replaced by another one; it counts again once the other replicas have brought it up to date", g->id);
         return true;
     }
-    if (st.leader == 0 && !st.follows) {
+    if (st.leader == 0) {
         snprintf(why, size, "group %u: %s", g->id, st.why_no_leader != NULL ? st.why_no_leader : "no leader");
         return true;
     }

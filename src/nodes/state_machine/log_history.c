@@ -109,6 +109,7 @@ bool history_mark(struct history *h)
         h->backup_requested = false;
         for (uint32_t i = 0; i < h->n_members; i++) {
             h->member[i].wants_snapshot = false;
+            h->member[i].voted_version = 0;
         }
     }
     return due;
@@ -214,6 +215,18 @@ uint32_t history_report_version(struct history *h, node_id_t by, uint32_t versio
         least = h->member[i].version < least ? h->member[i].version : least;
     }
     return h->n_members == h->o.members ? least : 0;
+}
+
+bool history_vote_version(struct history *h, node_id_t by, uint32_t version)
+{
+    uint32_t votes = 0;
+    for (struct history_member *m = h->member; m < h->member + h->n_members; m++) {
+        if (m->node == by && m->version >= version) {
+            m->voted_version = version;
+        }
+        votes += m->voted_version == version;
+    }
+    return votes >= h->o.members - max_faulty(h);
 }
 
 uint32_t history_run_after(const struct history *h, uint64_t index)

@@ -30,8 +30,10 @@ struct history_snapshot {
 /* What one member has reported through the log. */
 struct history_member {
     node_id_t node;
-    /* The newest cluster version that the member supports. */
-    uint32_t version;
+    uint32_t version; /* the cluster version that the member is ready for */
+    /* The version that the member has voted to adopt without waiting for all reports, or 0. Snapshots omit it, so it is
+     * cleared whenever one is taken. */
+    uint32_t voted_version;
     bool wants_snapshot; /* the member has asked for an early snapshot */
     /* The last snapshot that the member has reported. */
     struct history_snapshot vote;
@@ -94,9 +96,12 @@ void history_request_snapshot(struct history *h, node_id_t by);
 void history_request_backup(struct history *h);
 /* Makes the pending snapshot, which `s` describes, the agreed one. */
 void history_accept_snapshot(struct history *h, const struct history_snapshot *s);
-/* Records the newest cluster version that member `by` supports. Returns the newest version that all members support, or
- * 0 if some have not reported yet. */
+/* Records the cluster version that member `by` is ready for. Returns the lowest of all members' reports, or 0 if some
+ * have not reported yet. */
 uint32_t history_report_version(struct history *h, node_id_t by, uint32_t version);
+/* Records that member `by` votes to adopt `version` without the members that have not reported it. The vote counts only
+ * after its own report of at least that version. Returns true if a quorum has now voted for that version. */
+bool history_vote_version(struct history *h, node_id_t by, uint32_t version);
 /* Returns what `node` has reported, or NULL if it has reported nothing. */
 const struct history_member *history_member(const struct history *h, node_id_t node);
 

@@ -119,14 +119,6 @@ static uint64_t wall(const struct net *k, uint32_t id)
     return (uint64_t)((int64_t)(WALL_MS + k->now_ms) + k->nodes[id].clock_off_ms);
 }
 
-void net_enable_pre_vote(struct net *k, uint32_t id)
-{
-    k->pre_vote |= 1u << id;
-    if (k->nodes[id].r != NULL) {
-        k->nodes[id].r->pre_vote = true;
-    }
-}
-
 void net_enable_lazy_verification(struct net *k, uint32_t id)
 {
     k->lazy |= 1u << id;
@@ -152,7 +144,6 @@ void net_start(struct net *k, uint32_t id, bool lost)
     if (d->r == NULL) {
         net_fail(k, "%u does not understand its own disk", id);
     }
-    d->r->pre_vote = (k->pre_vote >> id & 1) != 0;
     d->r->lazy_verification = (k->lazy >> id & 1) != 0;
     memset(&d->now, 0, sizeof d->now);
     bool found = d->r->low_watermark == 0;

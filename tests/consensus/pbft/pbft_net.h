@@ -139,8 +139,6 @@ struct net {
     /* If cut[a][b] is true, packets from replica a to replica b are lost. */
     bool cut[PBFT_MEMBERS_MAX][PBFT_MEMBERS_MAX];
     bool manual; /* Not used by the harness. */
-    /* One bit for each replica whose pre-vote is enabled, so that it sends SUSPECT before it leaves a view. */
-    uint32_t pre_vote;
     /* One bit for each replica that verifies signatures lazily. Such a replica does not end its turn after each
      * message, so that it can receive several votes before it verifies any. */
     uint32_t lazy;
@@ -181,9 +179,6 @@ void net_start(struct net *k, uint32_t id, bool lost);
 
 /* Crashes replica `id`, which must be up. Only the oldest `writes_kept` writes in flight reach its disk. */
 void net_crash(struct net *k, uint32_t id, size_t writes_kept);
-
-/* Enables the pre-vote of replica `id`, both now and after any restart. */
-void net_enable_pre_vote(struct net *k, uint32_t id);
 
 /* Enables lazy verification at replica `id`, both now and after any restart. */
 void net_enable_lazy_verification(struct net *k, uint32_t id);

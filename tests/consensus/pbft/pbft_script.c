@@ -17,7 +17,6 @@
  * - lie ID LIES: makes a replica Byzantine. LIES is a set of bits of enum lie.
  * - clock ID MS: sets the error of a replica's wall clock.
  * - resign ID: makes the primary give up its view.
- * - pre-vote: makes all replicas send SUSPECT before they leave a view, as they do from cluster version 7 on.
  * - lazy: makes all replicas verify signatures lazily, as they do from cluster version 8 on. A replica then receives
  *   all messages of one `deliver` command in one turn.
  * - linger: makes all running replicas hold small requests back, as the server does, so that they share signatures.
@@ -273,10 +272,6 @@ static void command(struct script *s)
     } else if (is(s, 0, "resign")) {
         pbft_resign(s->k.nodes[id_at(s, 1)].r);
         net_pump(&s->k, id_at(s, 1));
-    } else if (is(s, 0, "pre-vote")) {
-        for (uint32_t i = 0; i < s->k.n; i++) {
-            net_enable_pre_vote(&s->k, i);
-        }
     } else if (is(s, 0, "lazy")) {
         for (uint32_t i = 0; i < s->k.n; i++) {
             net_enable_lazy_verification(&s->k, i);

@@ -200,17 +200,14 @@ static void check_common_view(struct net *k)
     }
 }
 
-/* Enables the pre-vote. Four seeds in seven have it from the start, one enables it replica by replica, and two never
- * do. Lazy verification is enabled likewise, but only three seeds in seven have it from the start. */
+/* Enables lazy verification. Three seeds in seven have it from the start, one enables it replica by replica, and three
+ * never do. */
 static void upgrade(struct net *k, uint32_t round)
 {
     uint64_t kind = k->seed % 7;
     for (uint32_t i = 0; i < k->n; i++) {
-        if (kind < 4 || (kind == 4 && round >= ROUNDS / 3 + 4 * i)) {
-            net_enable_pre_vote(k, i);
-            if (kind != 0) {
-                net_enable_lazy_verification(k, i);
-            }
+        if ((kind > 0 && kind < 4) || (kind == 4 && round >= ROUNDS / 3 + 4 * i)) {
+            net_enable_lazy_verification(k, i);
         }
     }
 }

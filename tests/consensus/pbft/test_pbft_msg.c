@@ -45,7 +45,6 @@ static void start(struct net *k)
     net_init(k, 4, 4, 5);
     k->delay_ms_max = 8;
     for (uint32_t i = 0; i < 4; i++) {
-        net_enable_pre_vote(k, i);
         net_start(k, i, false);
     }
 }

@@ -158,6 +158,7 @@ def test_an_upgraded_pbft_cluster_deletes_no_backup_without_an_id():
             node.terminate()
             node.start()
             cluster.wait_ready()
+        wait_for('the upgrade', lambda: speaker(cluster.nodes[0])('CLUSTER.UPGRADE'))
         wait_identity(cluster)
         for _ in range(2):
             back_up_into(folder, cluster, '--keep', '1')

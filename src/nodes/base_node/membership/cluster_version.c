@@ -12,6 +12,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/membership/version_reports.h"
 #include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/doors/doors.h"
@@ -32,7 +33,7 @@ uint32_t cluster_version_of(const struct node *n, const struct node_group *g)
 /* All peers are notified, because some of them have no replica of group 0 to learn the version from. */
 void cluster_version_raise(struct node *n, uint32_t version)
 {
-    if (version <= n->cluster_version) {
+    if (version <= n->cluster_version || version_reports_await_snapshot(n)) {
         return;
     }
     bool was_below_floor = !floor_is_reached(n);
@@ -300,7 +301,9 @@ bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *r
         buf_fini(&older);
         return true;
     }
-    if (g->ready && cluster_version_propose(n, g, version)) {
+    if (g->ready && consensus_is_bft(n->opt.protocol)) {
+        version_reports_request(n, g, version);
+    } else if (g->ready && cluster_version_propose(n, g, version)) {
         n->upgrade_term = g->term;
     }
     return false;

@@ -197,7 +197,10 @@ void floor_on_reached(struct node *n)
 
 bool floor_admits_leader(struct node *n, struct node_group *g)
 {
-    if (floor_covers_replica(g) || consensus_is_bft(n->opt.protocol) || MUTANT("FLOOR_ENTRY")) {
+    if (consensus_is_bft(n->opt.protocol)) {
+        return floor_is_reached(n) && floor_covers_replica(g); /* The members' reports raise it (version_reports.h). */
+    }
+    if (floor_covers_replica(g) || MUTANT("FLOOR_ENTRY")) {
         return true;
     }
     struct consensus_status st;

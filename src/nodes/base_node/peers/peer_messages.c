@@ -2,6 +2,7 @@
 #include "nodes/base_node/peers/peer_messages.h"
 
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/version_reports.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/rejoin.h"
@@ -101,6 +102,10 @@ void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct pe
     }
     switch (m->kind) {
     case PEER_CONSENSUS:
+        if (p->version_max >= n->opt.version_max || !version_reports_await_snapshot(n)) {
+            on_consensus(n, p, &m->u.consensus);
+        }
+        break;
     case PEER_BLOCKS:
     case PEER_WATCH:
     case PEER_VIEW:

@@ -1,5 +1,5 @@
 /* Builds the manifest of each PBFT checkpoint, which is the list of digests that describes its state. It also lets the
- * members agree on snapshots and on the highest cluster version that all of them support (checkpoint.h).
+ * members agree on snapshots (checkpoint.h).
  *
  * A manifest consists of a 32-byte header, the digests of the agreed snapshot's chunks and pieces, and the digests of
  * the runs of consecutive entries since. It is passed to consensus only once this node has the snapshot's digests. That
@@ -7,7 +7,6 @@
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "utils/alloc.h"
 
@@ -247,13 +246,9 @@ void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct ap
         history_hold(&g->checkpoints->history, e->time_ms + HOLD_MS);
         return;
     }
-    uint32_t version = reader_u32(&r);
-    if (code != META_VERSION_MAX || !reader_done(&r) || version == 0) {
+    if (!version_reports_apply(n, g, e, code, &r)) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
-        return;
     }
-    uint32_t all = history_report_version(&g->checkpoints->history, e->requester, version);
-    cluster_version_advance(n, g, all, e->time_ms); /* A lower version than the current one changes nothing. */
 }
 
 struct history_digest checkpoint_root_digest(const struct node *n, const struct checkpoint_snapshot *s)
@@ -309,8 +304,7 @@ void checkpoint_hold_snapshot(struct node *n, struct node_group *g)
 {
     struct group_checkpoints *p = g->checkpoints;
     bool lapsed = p->history.held_until_ms == 0 && n->now_ms >= p->hold_ms + REQUEST_INTERVAL_MS;
-    if (g->ready && g->cluster_version >= FEATURE_SNAPSHOT_HOLD && space_can_hold_log(n) &&
-        (lapsed || n->now_ms >= p->hold_ms + HOLD_RENEW_MS)) {
+    if (g->ready && space_can_hold_log(n) && (lapsed || n->now_ms >= p->hold_ms + HOLD_RENEW_MS)) {
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);
         buf_put_u8(&op, META_SNAPSHOT_HOLD);
@@ -319,9 +313,8 @@ void checkpoint_hold_snapshot(struct node *n, struct node_group *g)
     }
 }
 
-/* Proposes this node's vote for a snapshot, its request for a new snapshot, and its report of the highest cluster
- * version that it supports, when they are due. The vote and the report need no retries, because PBFT keeps a proposal
- * until it is executed. */
+/* Proposes this node's vote for a snapshot and its request for a new one, when they are due. The vote needs no retries,
+ * because PBFT keeps a proposal until it is executed. */
 static void propose_reports(struct node *n, struct node_group *g)
 {
     struct group_checkpoints *p = g->checkpoints;
@@ -342,22 +335,21 @@ static void propose_reports(struct node *n, struct node_group *g)
     if (space_wants_snapshot(n, g) && (group_log_now(n, g) >= p->history.held_until_ms || !space_can_hold_log(n))) {
         request_snapshot(n, g, META_SNAPSHOT_REQUEST);
     }
-    /* From FEATURE_CLOCK on, the version is reported after every restart even if it is unchanged. Only entries advance
-     * the group's clock, so this one accounts for the downtime before this node serves a read, which could otherwise
-     * return an expired key. */
-    if (!p->version_sent && (self == NULL || self->version != n->opt.version_max || self->version >= FEATURE_CLOCK)) {
-        struct buf op = {0};
-        buf_put_u8(&op, SERVICE_META);
-        buf_put_u8(&op, META_VERSION_MAX);
-        buf_put_u32(&op, n->opt.version_max);
-        p->version_sent = propose(n, g, &op);
-    }
+}
+
+/* Returns true if the replica has applied all committed entries. Unlike g->ready, this holds below the floor too. */
+static bool is_current(const struct node_group *g)
+{
+    struct consensus_status st;
+    consensus_status(g->consensus, &st);
+    return st.ready && g->applied == st.commit;
 }
 
 void checkpoint_turn(struct node *n, struct node_group *g)
 {
-    if (g->ready) {
+    if (g->ready || is_current(g)) {
         propose_reports(n, g);
+        version_reports_propose(n, g);
     }
     checkpoint_publish(g);
     checkpoint_snapshot_step(n, g);

@@ -8,6 +8,7 @@
 #ifndef SYN_NODES_BASE_NODE_STATE_TRANSFER_CHECKPOINT_H
 #define SYN_NODES_BASE_NODE_STATE_TRANSFER_CHECKPOINT_H
 
+#include "nodes/base_node/membership/version_reports.h"
 #include "nodes/service.h"
 #include "nodes/state_machine/log_history.h"
 
@@ -114,10 +115,10 @@ struct group_checkpoints {
      * state cannot be continued, because its own snapshot was abandoned, and taking a snapshot determines where chunks
      * end. Its later snapshots would differ from those of the other replicas. */
     bool needs_snapshot;
-    uint64_t voted_index; /* The index of the last snapshot that this process has voted for. */
-    bool version_sent; /* This process has proposed the entry that reports the highest cluster version it supports. */
+    uint64_t voted_index;     /* The index of the last snapshot that this process has voted for. */
     uint64_t next_request_ms; /* The earliest time at which this node may request a snapshot again. */
     uint64_t hold_ms;         /* When this node last proposed META_SNAPSHOT_HOLD. */
+    struct version_reports reports;
     struct checkpoint_stream stream;
     /* Two sections of a snapshot that is being restored, kept until the restore ends: the trailer
      * (checkpoint_put_trailer), and the output of history_save. */
@@ -149,8 +150,8 @@ void checkpoint_before_entry(struct node_group *g, const struct entry *e);
  * passes the digests of the state to consensus, if they are known yet (checkpoint_publish). */
 void checkpoint_after_entry(struct node *n, struct node_group *g, const struct entry *e);
 
-/* Applies a member's SERVICE_META operation: a snapshot vote, a request for a snapshot, a backup or a hold, or a
- * version report. Anything else is counted as a refused entry. */
+/* Applies a member's SERVICE_META operation: a snapshot vote, a request for a snapshot, a backup or a hold, or one
+ * of version_reports.h. Anything else is counted as a refused entry. */
 void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct applied_op *e);
 
 /* Passes to consensus the manifest (the list of digests) of each recent checkpoint that it does not have yet. A
