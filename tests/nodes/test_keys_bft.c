@@ -236,8 +236,8 @@ int main(void)
         cmocka_unit_test(test_expiry),        cmocka_unit_test(test_fill_leases),
         cmocka_unit_test(test_introspection), cmocka_unit_test(test_low_disk_space),
         cmocka_unit_test(test_refused),       cmocka_unit_test(test_requests_before_bootstrap)};
-    bft_version = FEATURE_BFT;
-    int failed = cmocka_run_group_tests_name("first version with PBFT", tests, begin, end);
+    bft_version = CLUSTER_VERSION_FLOOR;
+    int failed = cmocka_run_group_tests_name("floor version", tests, begin, end);
     bft_version = CLUSTER_VERSION_NEWEST;
     return failed + cmocka_run_group_tests_name("newest version", tests, begin, end);
 }
