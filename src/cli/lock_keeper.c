@@ -50,7 +50,7 @@ static uint64_t give_up_at(const struct lock_keeper *k)
     return k->base_ms + k->opt.ttl_ms - k->opt.ttl_ms / 5;
 }
 
-/* A renewal is safe to repeat as it is. With an IDEM id, an older node could answer a retry from memory although the lock has expired since. */
+/* A renewal is safe to repeat as it is, so it needs no IDEM id. */
 static void renew(struct lock_keeper *k, uint64_t deadline_ms, struct renewal *r)
 {
     struct words w = {.n = 0};

@@ -145,7 +145,7 @@ static void put_json_leaving(struct buf *b, const struct view *view)
 static void put_json_gateways(struct buf *b, const struct gateway_totals *t)
 {
     put_json_number(b, "gateways", t->linked);
-    put_json_number(b, "gateways_not_reporting", t->is_detailed ? t->not_reporting : t->linked);
+    put_json_number(b, "gateways_not_reporting", t->not_reporting);
     put_json_number(b, "gateways_failed_requests", t->is_detailed ? t->failed_requests : VIEW_UNKNOWN);
     put_json_number(b, "gateways_broken_links", t->is_detailed ? t->broken_links : VIEW_UNKNOWN);
     put_json_number(b, "gateways_old_secret", t->is_detailed ? t->old_secret : VIEW_UNKNOWN);

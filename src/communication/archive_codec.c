@@ -12,9 +12,8 @@
 
 #define MAGIC "synaxis archive\n"
 enum { FORMAT = 1, FRAME_BYTES = BACKUP_HEAD_BYTES + BACKUP_TAIL_BYTES };
-/* A partial mark must stay readable by release 0.8.0. It has a flag in its switch state, and two special checksums: for
- * a group that was skipped, and for an unknown one. That release restores the same state, but does not report the
- * skipped groups. */
+/* A partial mark has a flag in its switch state, and two special checksums: for a group that was skipped, and for an
+ * unknown one. */
 enum { PARTIAL_FLAG = 0x80, CHECKSUM_BEHIND = 0, CHECKSUM_UNKNOWN = 1 };
 
 void archive_name(const struct archive_file *file, char name[ARCHIVE_NAME_BYTES])

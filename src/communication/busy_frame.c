@@ -3,7 +3,7 @@
 
 #include "utils/crc32c.h"
 
-/* This bit of the group field carries is_starved. Older releases then see an unknown group, which they ignore. */
+/* This bit of the group field carries is_starved. */
 static const uint32_t STARVED_BIT = UINT32_C(1) << 31;
 
 struct frame_mac busy_frame_mac(const struct frame_mac *ordinary)

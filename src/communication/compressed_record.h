@@ -9,8 +9,6 @@ enum {
     COMPRESSED_RECORD = 'Z',
     /* The format number in the header of a file that may have such records. */
     COMPRESSED_FORMAT = 2,
-    /* Below this cluster version, an archive must stay readable by releases that do not know that format. */
-    COMPRESSED_SINCE_VERSION = 11,
 };
 
 /* Replaces the one record in `record` with a compressed record, if that is shorter. */

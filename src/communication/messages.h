@@ -16,16 +16,15 @@ enum peer_kind {
     PEER_CONSENSUS,      /* a consensus_msg of a group */
     PEER_FORWARD,        /* a command or query for a group that the sender believes the receiver leads */
     PEER_FORWARD_REPLY,
-    PEER_PROBE,          /* how older programs look for deadlocks across groups; ignored */
-    PEER_PLACEMENT,      /* the replica set and leader of a group, as its leader knows them */
+    PEER_PLACEMENT = 6,  /* the replica set and leader of a group, as its leader knows them; kind 5 is retired */
     PEER_QUEUE_CHANGED,  /* a consumer group has a new assignment: the receiver's members of it join anew */
     PEER_CACHE,          /* messages between lines and homes (docs/internals/cache.md) */
-    PEER_BLOCKS,         /* how far the sender's log is durable; from version 2 on */
-    PEER_WATCH,          /* somebody watches the cluster at the sender: tell your part; from version 5 on, as the next */
+    PEER_BLOCKS,         /* how far the sender's log is durable */
+    PEER_WATCH,          /* somebody watches the cluster at the sender: tell your part */
     PEER_VIEW,           /* the sender's part of what is watched (docs/internals/console.md) */
-    PEER_SETTLED,        /* a group's settled index as the sender knows it; from version 7 on */
-    PEER_PUBSUB,         /* published messages and counts of subscribers (docs/internals/pubsub.md); from version 8 on */
-    PEER_WAITER,         /* PBFT: a blocking pop has begun or ended (docs/internals/blocking.md); from version 8 on */
+    PEER_SETTLED,        /* a group's settled index as the sender knows it */
+    PEER_PUBSUB,         /* published messages and counts of subscribers (docs/internals/pubsub.md) */
+    PEER_WAITER,         /* PBFT: a blocking pop has begun or ended (docs/internals/blocking.md) */
     PEER_KIND_MAX
 };
 
@@ -43,19 +42,19 @@ struct peer_hello {
     uint32_t resp_port;
     uint32_t http_port;
     slice_t mac;           /* who sends it proves who it is (peer_auth.h); empty without PEER_SECRET and PEER_KEYS */
-    uint64_t nonce;        /* even: the sender knows frame codes */
+    uint64_t nonce;        /* even: the sender has keys or a secret */
 };
 
 enum forward_kind { FORWARD_WRITE = 1, FORWARD_READ = 2, FORWARD_ADMIN = 3 };
 enum forward_status {
-    FORWARD_OK = 0,        /* payload: the service's result, or a RESP error. All that nodes of version 1 say */
+    FORWARD_OK = 0,        /* never sent: the leader has taken the write, and replies later */
     FORWARD_NOT_LEADER = 1, FORWARD_BUSY = 2, FORWARD_NEED_ATTACH = 3, FORWARD_NOT_READY = 4, FORWARD_FULL = 5,
-    FORWARD_RESULT = 6,    /* payload: the service's result; from version 2 on */
-    FORWARD_REFUSED = 7,   /* payload: a RESP error; from version 2 on */
-    /* From version 9 on, these carry a long reply (nodes/base_node/routing/reply_transfer.c). */
+    FORWARD_RESULT = 6,    /* payload: the service's result */
+    FORWARD_REFUSED = 7,   /* payload: a RESP error */
+    /* These carry a long reply (nodes/base_node/routing/reply_transfer.c). */
     FORWARD_OFFER = 8, FORWARD_PULL = 9, FORWARD_PIECE = 10,
-    FORWARD_WAITING = 11,  /* The request has its place among those that wait, and its reply follows. From version 9 on. */
-    FORWARD_SEALED = 12,   /* The group is sealed for a switch, and has not taken the write. From version 10 on. */
+    FORWARD_WAITING = 11,  /* The request has its place among those that wait, and its reply follows. */
+    FORWARD_SEALED = 12,   /* The group is sealed for a switch, and has not taken the write. */
 };
 
 struct peer_forward {
@@ -72,15 +71,6 @@ struct peer_forward_reply {
     node_id_t leader;      /* NOT_LEADER: who is, 0 when unknown */
     slice_t payload;       /* see enum forward_status */
     uint64_t number;       /* as in peer_forward */
-};
-
-struct peer_probe {
-    uint64_t initiator_origin, initiator_seq; /* the waiting request that started the chase */
-    uint32_t initiator_group;
-    slice_t initiator_owner;
-    slice_t target_owner;  /* whose waits the receiver is asked for */
-    uint8_t hops;
-    slice_t path;          /* text of the cycle so far, at most 1 KiB */
 };
 
 struct peer_placement {
@@ -133,7 +123,6 @@ struct peer_msg {
         struct consensus_msg consensus;
         struct peer_forward forward;
         struct peer_forward_reply forward_reply;
-        struct peer_probe probe;
         struct peer_placement placement;
         struct peer_queue_changed queue_changed;
         struct peer_cache cache;

@@ -392,8 +392,6 @@ static const char *message_invalid(const struct peer_msg *m)
     switch (m->kind) {
     case PEER_HELLO: return hello_invalid(&m->u.hello);
     case PEER_FORWARD: return m->u.forward.kind == 0 || m->u.forward.payload.len == 0 ? "an empty forward" : NULL;
-    case PEER_PROBE:
-        return m->u.probe.initiator_owner.len == 0 || m->u.probe.target_owner.len == 0 ? "a probe without owners" : NULL;
     default: return NULL;
     }
 }

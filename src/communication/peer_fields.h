@@ -43,13 +43,6 @@
     F(FORWARD_REPLY, u.forward_reply.leader, U32, UINT32_MAX - 1) \
     F(FORWARD_REPLY, u.forward_reply.payload, BYTES, LIMIT_FRAME_BYTES) \
     F(FORWARD_REPLY, u.forward_reply.number, U64, UINT64_MAX) \
-    F(PROBE, u.probe.initiator_origin, U64, UINT64_MAX) \
-    F(PROBE, u.probe.initiator_seq, U64, UINT64_MAX) \
-    F(PROBE, u.probe.initiator_group, U32, UINT32_MAX) \
-    F(PROBE, u.probe.initiator_owner, BYTES, LIMIT_OWNER_BYTES) \
-    F(PROBE, u.probe.target_owner, BYTES, LIMIT_OWNER_BYTES) \
-    F(PROBE, u.probe.hops, U8, 255) \
-    F(PROBE, u.probe.path, BYTES, 1024) \
     F(PLACEMENT, u.placement.group, U32, UINT32_MAX) \
     F(PLACEMENT, u.placement.leader, U32, UINT32_MAX - 1) \
     F(PLACEMENT, u.placement.term, U64, UINT64_MAX) \

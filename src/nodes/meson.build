@@ -73,6 +73,7 @@ service_files += files(
   'base_node/peers/peer_condition.c',
   'base_node/peers/peer_messages.c',
   'base_node/peers/peer_table.c',
+  'base_node/peers/version_exchange.c',
   'base_node/reads.c',
   'base_node/recovery/archive_holds.c',
   'base_node/recovery/archive_registry.c',

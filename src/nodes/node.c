@@ -138,11 +138,9 @@ static void node_log_done(struct node *n, uint64_t seq, uint64_t flush_us)
 static void group_tick(struct node *n, struct node_group *g)
 {
     const struct node_peer *p = node_peer_of(n, g->leader);
-    /* While scripts may make nodes pause, a leader judges its followers' silence later, and a follower its leader's. */
-    uint64_t grace = costly_grace_ms(n);
-    consensus_read_until(g->consensus, g->leads && n->read_ms > grace ? n->read_ms - grace : n->read_ms);
+    consensus_read_until(g->consensus, n->read_ms);
     if (p != NULL && peer_linked(p)) {
-        consensus_on_node_contact(g->consensus, g->leader, p->heard_ms + grace < n->now_ms ? p->heard_ms + grace : n->now_ms);
+        consensus_on_node_contact(g->consensus, g->leader, p->heard_ms);
     }
     consensus_tick(g->consensus, n->now_ms);
     group_touch(n, g);

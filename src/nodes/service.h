@@ -200,10 +200,6 @@ struct service {
      * it, also for groups that have no replica here. */
     size_t node_bytes, group_bytes;
 
-    /* A result that begins with '-' is normally taken for a RESP error. True if the result of this service's writes may
-     * begin with that byte without being one. */
-    bool any_first_byte;
-
     /* True if a follower's node consults its own machine for settings or rules, which must never appear to be empty.
      * Other machines are freed before a fetched snapshot is loaded (snapshot_release_state). */
     bool holds_settings;

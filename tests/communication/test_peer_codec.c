@@ -93,7 +93,8 @@ static void random_consensus(struct prng *g, struct consensus_msg *out, struct b
 static void random_message(struct prng *g, struct peer_msg *m, struct buf *entries)
 {
     memset(m, 0, sizeof *m);
-    m->kind = (enum peer_kind)prng_range(g, PEER_HELLO, PEER_KIND_MAX - 1);
+    m->kind = (enum peer_kind)prng_range(g, PEER_HELLO, PEER_KIND_MAX - 2);
+    m->kind += m->kind > PEER_FORWARD_REPLY; /* The next kind is retired. */
     for (int i = 0; i < ROW_COUNT; i++) {
         if (ROWS[i].kind == m->kind && m->kind != PEER_CONSENSUS) {
             fill(g, &ROWS[i], m);
@@ -112,7 +113,6 @@ static void random_message(struct prng *g, struct peer_msg *m, struct buf *entri
         m->u.forward.kind = FORWARD_READ;
         m->u.forward.payload = slice_of(noise, prng_range(g, 1, 400));
         break;
-    case PEER_PROBE: m->u.probe.initiator_owner = m->u.probe.target_owner = SLICE_LIT("owner"); break;
     default: break;
     }
 }

@@ -42,21 +42,9 @@ static void say_admin(slice_t payload)
 
 static void link_peer(void)
 {
-    struct buf report = {0};
-    buf_put_u8(&report, SERVICE_ADMIN);
-    buf_put_u8(&report, ADMIN_VERSION);
-    buf_put_u32(&report, o.options.version_max);
-    buf_put_u32(&report, o.options.version_max);
-    buf_put_u64(&report, 1); /* the boot ID */
-    buf_put_u32(&report, o.options.replication_factor);
-    buf_put_u32(&report, o.options.replication_factor);
-    buf_put_u64(&report, 0);
-    buf_put_u64(&report, 0);
     number = 0;
     one_peer_link(&o, PEER);
-    say_admin(buf_slice(&report));
     syn_assert(node_cluster_version(o.node) == o.options.version_max);
-    buf_fini(&report);
 }
 
 /* Returns the number of the last request that the node has forwarded, or 0 if there is none. */

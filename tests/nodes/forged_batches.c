@@ -457,27 +457,6 @@ static void forge_reply(struct one_node *o, const struct peer_forward *f, struct
     buf_fini(&out);
 }
 
-/* Links the peer, which reports that the cluster has the newest version. */
-static void link_leader(struct one_node *o)
-{
-    struct buf report = {0};
-    buf_put_u8(&report, SERVICE_ADMIN);
-    buf_put_u8(&report, ADMIN_VERSION);
-    buf_put_u32(&report, CLUSTER_VERSION_NEWEST);
-    buf_put_u32(&report, CLUSTER_VERSION_NEWEST);
-    buf_put_u64(&report, 1); /* the boot ID */
-    buf_put_u32(&report, o->options.replication_factor);
-    buf_put_u32(&report, o->options.replication_factor);
-    buf_put_u64(&report, 0);
-    buf_put_u64(&report, 0);
-    one_peer_link(o, 2);
-    one_peer_says(o, &(struct peer_msg){
-                         .kind = PEER_FORWARD,
-                         .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&report), .number = next_number()}});
-    syn_assert(node_cluster_version(o->node) == CLUSTER_VERSION_NEWEST);
-    buf_fini(&report);
-}
-
 static uint32_t reply_to_batches(struct one_node *o, struct reader *choices)
 {
     struct buf sent = o->to_peer;
@@ -518,7 +497,7 @@ uint32_t forged_leader_serve(struct one_node *o, conn_id_t conn, struct reader *
 {
     uint32_t replies = 0;
     if (o->peer_link == 0) {
-        link_leader(o);
+        one_peer_link(o, 2);
     }
     one_open(o, conn, DOOR_RESP);
     one_send(o, conn, PIPELINES[choose(choices, COUNT(PIPELINES))]);

@@ -20,6 +20,7 @@ foreach t : [
   'failure_detector',
   'forward_replies',
   'hello',
+  'version_exchange',
   'key_usage',
   'keys_bft',
   'name_spec',
@@ -68,7 +69,6 @@ forged_batches_dep = declare_dependency(link_with : [forged_batches_lib, one_nod
 test('forged_batches', executable('test_forged_batches', 'test_forged_batches.c', link_with : four_nodes_lib, dependencies : [forged_batches_dep, cmocka_dep]), suite : 'nodes', timeout : 120, env : unfilled)
 test('tracking_order', executable('test_tracking_order', 'test_tracking_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('tracking_pipeline', executable('test_tracking_pipeline', 'test_tracking_pipeline.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
-test('mixed_versions', executable('test_mixed_versions', 'test_mixed_versions.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
 test('stream_pipelines', executable('test_stream_pipelines', 'test_stream_pipelines.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
 test('blocked_read', executable('test_blocked_read', 'test_blocked_read.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('read_order', executable('test_read_order', 'test_read_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

@@ -8,6 +8,7 @@
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/snapshots.h"
+#include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/node_state.h"
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/snapshot_file.h"
@@ -482,13 +483,32 @@ void one_leader_says(struct one_node *o, struct raft_msg m)
     one_peer_says(o, &pm);
 }
 
-void one_peer_link(struct one_node *o, node_id_t peer)
+void one_peer_greets(struct one_node *o, node_id_t peer)
 {
     struct peer_msg m = {.kind = PEER_HELLO};
     m.u.hello = (struct peer_hello){.version = PEER_WIRE_VERSION, .node = peer, .to = o->options.self, .uuid = 99, .incarnation = 1, .nonce = 3,
                                     .name = SLICE_LIT("peer"), .client_host = SLICE_LIT("127.0.0.1")};
     one_peer_opens(o);
     one_peer_says(o, &m);
+    one_settle(o);
+}
+
+struct peer_msg one_peer_report(const struct one_node *o, uint32_t supported, uint32_t cluster)
+{
+    static uint8_t op[42] = {SERVICE_ADMIN, ADMIN_VERSION};
+    le32_put(op + 2, supported);
+    le32_put(op + 6, cluster);
+    le64_put(op + 10, 1);
+    le32_put(op + 18, o->options.replication_factor);
+    le32_put(op + 22, o->options.replication_factor);
+    return (struct peer_msg){.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = slice_of(op, sizeof op)}};
+}
+
+void one_peer_link(struct one_node *o, node_id_t peer)
+{
+    struct peer_msg report = one_peer_report(o, o->node->opt.version_max, o->node->opt.version_max);
+    one_peer_greets(o, peer);
+    one_peer_says(o, &report);
     one_settle(o);
 }
 

@@ -89,7 +89,11 @@ const char *one_ask(struct one_node *o, conn_id_t id, const char *command);
 void one_disk_goes_on(struct one_node *o);
 bool one_make_snapshot(struct one_node *o); /* of group 0, with all that was asked before; asks on connection 1. False: there is none */
 const char *one_take(struct one_node *o, conn_id_t id);
-/* A member that the test makes up opens a link and says HELLO; what it says then goes in by one_peer_says. */
+/* A member that the test makes up opens a link and says HELLO. */
+void one_peer_greets(struct one_node *o, node_id_t peer);
+/* Returns a peer's ADMIN_VERSION with the boot ID 1. Its payload is valid until the next call. */
+struct peer_msg one_peer_report(const struct one_node *o, uint32_t supported, uint32_t cluster);
+/* The member greets, and reports that it and the cluster have the node's newest version; what it says then goes in by one_peer_says. */
 void one_peer_link(struct one_node *o, node_id_t peer);
 void one_peer_says(struct one_node *o, const struct peer_msg *m);
 void one_peer_opens(struct one_node *o);                 /* ... a link, and says nothing yet */

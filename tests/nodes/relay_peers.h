@@ -23,7 +23,6 @@ static inline link_id_t link_other_member(struct one_node *o)
 {
     links_add_peer(o->node, &(struct node_member){.id = OTHER_MEMBER, .name = "n2"});
     one_peer_link(o, OTHER_MEMBER);
-    node_peer_of(o->node, OTHER_MEMBER)->version_max = CLUSTER_VERSION_NEWEST;
     return o->peer_link;
 }
 

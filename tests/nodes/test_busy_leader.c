@@ -108,36 +108,6 @@ static void test_a_lasting_overload_is_named_to_writes_that_were_never_sent(void
     }
 }
 
-static void stay_before_write_chains(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_WRITE_CHAINS - 1;
-}
-
-/* An older leader would store a later publish before the one that is sent again. */
-static void test_a_publish_does_not_wait_at_an_older_cluster_version(void **state)
-{
-    (void)state;
-    struct four *f = overload(four_start_raft_with(stay_before_write_chains));
-    four_send(f, 1, 0, "QUEUE.PUBLISH q a");
-    four_run(f, ROUND_MS);
-    assert_non_null(strstr(four_take(f, 1, 0), "-BUSY too many bytes wait"));
-    four_stop(f);
-}
-
-/* The refused publish is not resent there, so the leader still holds back the next one until that is resent. */
-static void test_a_refusal_does_not_outlast_the_overload_at_an_older_cluster_version(void **state)
-{
-    (void)state;
-    for (int n = 0; n < NODES; n++) {
-        struct four *f = overload(four_start_raft_with(stay_before_write_chains));
-        assert_non_null(strstr(four_ask(f, n, 0, "QUEUE.PUBLISH q a"), "-BUSY too many bytes wait"));
-        set_budget(f, 0);
-        assert_string_equal(four_ask(f, n, 0, "QUEUE.PUBLISH q b"), "$5\r\nq:0:4\r\n");
-        four_stop(f);
-    }
-}
-
 /* --- How much is sent */
 
 /* Heartbeats and other messages of an idle node add up to less than IDLE_BYTES during one trial. */
@@ -366,8 +336,6 @@ int main(void)
         cmocka_unit_test(test_a_lasting_overload_is_a_refusal_and_not_an_unknown_outcome),
         cmocka_unit_test(test_a_lasting_overload_refuses_a_whole_burst_in_one_round),
         cmocka_unit_test(test_a_lasting_overload_is_named_to_writes_that_were_never_sent),
-        cmocka_unit_test(test_a_publish_does_not_wait_at_an_older_cluster_version),
-        cmocka_unit_test(test_a_refusal_does_not_outlast_the_overload_at_an_older_cluster_version),
         cmocka_unit_test(test_no_write_is_repeated_while_memory_stays_full),
         cmocka_unit_test(test_a_sender_that_always_loses_the_room_to_others_stops_resending),
         cmocka_unit_test(test_writes_wait_for_slow_disks_without_being_repeated),

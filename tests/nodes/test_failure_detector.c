@@ -113,26 +113,12 @@ static void test_unread_input_is_not_silence(void **state)
     assert_false(follows());
 }
 
-/* A script may run for longer than an election timeout, so a leader can announce pauses. The extra wait is bounded,
- * because the leader may also have crashed. */
-static void test_a_leader_that_announces_pauses(void **state)
-{
-    (void)state;
-    static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .number = 1, .payload = slice_of(op, sizeof op)};
-    one_peer_says(&o, &m);
-    assert_in_range(time_until_timeout_ms(NULL), 400 + o.options.election_ms_min,
-                    400 + o.options.election_ms_max + STEP_MS);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_silence, begin, end),
         cmocka_unit_test_setup_teardown(test_bytes_of_an_unfinished_frame, begin, end),
         cmocka_unit_test_setup_teardown(test_unread_input_is_not_silence, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_leader_that_announces_pauses, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

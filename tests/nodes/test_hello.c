@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-/* NEW and OLD are nonces: an even one announces support for frame MACs, and an odd one marks an older release. SELF and
+/* NEW and OLD are nonces: a peer with keys or a secret sends an even one, except in release 0.3.0. SELF and
  * PEER are node IDs. */
 enum { NEW = 4, OLD = 5, SELF = 1, PEER = 2 };
 static const char SECRET[] = "a secret of all nodes";
@@ -103,7 +103,7 @@ static void greet(uint64_t nonce)
 }
 
 /* Sends the peer's second HELLO, authenticated with `secret` and `keys`, either of which may be NULL. If `more` is not
- * NULL, that message follows in the same frame. */
+ * NULL, that message follows in the same frame. The peer's version report follows in a frame of its own. */
 static void prove(uint64_t nonce, const char *secret, const struct peer_keys *keys, const struct peer_msg *more)
 {
     uint8_t proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES], exchange[PEER_EXCHANGE_BYTES] = {1, 2, 3},
@@ -132,6 +132,13 @@ static void prove(uint64_t nonce, const char *secret, const struct peer_keys *ke
     if (more != NULL) {
         frame_add(&f, more);
     }
+    frame_end(&f);
+    one_peer_frame(&o, slice_of(frame.ptr + PEER_FRAME_HEADER_BYTES, frame.len - PEER_FRAME_HEADER_BYTES));
+    buf_clear(&frame);
+    m = one_peer_report(&o, CLUSTER_VERSION_NEWEST, CLUSTER_VERSION_NEWEST);
+    frame_begin(&f, &frame);
+    f.codes = &out;
+    frame_add(&f, &m);
     frame_end(&f);
     one_peer_frame(&o, slice_of(frame.ptr + PEER_FRAME_HEADER_BYTES, frame.len - PEER_FRAME_HEADER_BYTES));
     buf_fini(&frame);
@@ -214,18 +221,14 @@ static void no_message_may_follow_the_proof_in_its_frame(void **state)
     assert_true(!linked() && refused(REFUSED_PEER_MAC) == 1);
 }
 
-static void an_older_release_gets_plain_frames(void **state)
+static void a_release_without_frame_macs_is_refused(void **state)
 {
     (void)state;
     use_secret();
-    o.node->opt.keys = &ours; /* An older release would not understand a signature. */
     greet(OLD);
-    assert_int_equal(node_hello.mac.len, PEER_MAC_BYTES);
-    prove(OLD, SECRET, NULL, &SAMPLE_MESSAGE);
-    one_peer_says(&o, &SAMPLE_MESSAGE);
-    assert_true(linked());
-    size_t at = 0;
-    assert_null(frame_check(sent(&at), NULL));
+    prove(OLD, SECRET, NULL, NULL);
+    assert_true(!linked() && node_peer_of(o.node, PEER)->runs_older_release);
+    assert_int_equal(o.to_peer.len, 0);
 }
 
 /* An attacker changes the peer's nonce so that the peer appears to run an older release. The node's proof then does not
@@ -336,15 +339,6 @@ static void both_secrets_work_during_rotation(void **state)
     greet(peer_nonce_hint(slice_str(SECRET), NEW));
     prove(peer_nonce_hint(slice_str(SECRET), NEW), "a secret of somebody else", NULL, NULL);
     assert_int_equal(refused(REFUSED_PEER), 1);
-    /* An older release gives no hint of which secret it has, so the node must try both over time. */
-    bool by[2] = {false, false};
-    for (uint64_t i = 0; i < 64; i++) {
-        greet(OLD);
-        by[peer_mac_valid(slice_str(NEXT), &node_hello, OLD)] = true;
-        assert_true(peer_mac_valid(slice_str(NEXT), &node_hello, OLD) ||
-                    peer_mac_valid(slice_str(SECRET), &node_hello, OLD));
-    }
-    assert_true(by[0] && by[1]);
     o.node->opt.peer_secret_old[0] = '\0';
     greet(peer_nonce_hint(slice_str(SECRET), NEW));
     prove(peer_nonce_hint(slice_str(SECRET), NEW), SECRET, NULL, NULL);
@@ -358,7 +352,7 @@ int main(void)
         TEST(frames_have_macs_once_a_secret_is_proven),
         TEST(a_frame_without_a_mac_closes_the_link),
         TEST(no_message_may_follow_the_proof_in_its_frame),
-        TEST(an_older_release_gets_plain_frames),
+        TEST(a_release_without_frame_macs_is_refused),
         TEST(nobody_can_make_a_node_look_older),
         TEST(keys_authenticate_the_peer),
         TEST(another_key_or_none_is_refused),

@@ -96,20 +96,6 @@ static void test_locks_and_topics_keep_read_index(void **state)
     four_stop(f);
 }
 
-static void stay_at_version_8(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_LEASE_READS - 1;
-}
-
-static void test_older_cluster_version_keeps_read_index(void **state)
-{
-    (void)state;
-    start(stay_at_version_8);
-    assert_string_equal(reply_without_majority(leader, "HGET h f"), "");
-    four_stop(f);
-}
-
 static void test_lease_read_does_not_wait_for_the_disk(void **state)
 {
     (void)state;
@@ -267,7 +253,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_reads_of_keys_need_no_round),
         cmocka_unit_test(test_locks_and_topics_keep_read_index),
-        cmocka_unit_test(test_older_cluster_version_keeps_read_index),
         cmocka_unit_test(test_lease_read_does_not_wait_for_the_disk),
         cmocka_unit_test(test_former_leader_misses_no_write_of_a_key),
         cmocka_unit_test(test_former_leader_misses_no_change_by_the_queue),

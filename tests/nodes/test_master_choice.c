@@ -75,13 +75,12 @@ static void the_return_of_an_isolated_node_keeps_the_master(void **state)
     four_stop(f);
 }
 
-static void peers_that_have_only_sent_hello_do_not_vote(void **state)
+static void peers_that_have_sent_no_report_do_not_vote(void **state)
 {
     (void)state;
     struct four *f = four_start_raft_with(configure);
     struct node *n = four_node(f, (first_master(f) + 1) % FOUR);
     for (struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
-        p->version_max = CLUSTER_VERSION_FIRST;
         p->master = (struct master_exchange){0};
     }
     master_choice_update(n);
@@ -122,8 +121,9 @@ static void a_deposed_primary_does_not_stay_the_master(void **state)
                                            .availability = ms < 700 ? AVAILABILITY_UP : AVAILABILITY_DRAINING};
             }
         }
-        node_peer_of(faulty, four_node(f, correct)->opt.self)->version_max =
-            FEATURE_ENGINE; /* It sends no true report. */
+        /* It sends no true report, because it takes them all for sent. */
+        faulty->master_choice.wanted = false;
+        faulty->master_choice.own = faulty->master_choice.sent;
         four_run(f, 1);
         if (ms == 699) {
             agreed_master(f, old, 2);
@@ -139,7 +139,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_partition_changes_the_master_once_and_as_predicted),
         cmocka_unit_test(the_return_of_an_isolated_node_keeps_the_master),
-        cmocka_unit_test(peers_that_have_only_sent_hello_do_not_vote),
+        cmocka_unit_test(peers_that_have_sent_no_report_do_not_vote),
         cmocka_unit_test(a_faulty_node_cannot_make_itself_the_master),
         cmocka_unit_test(a_deposed_primary_does_not_stay_the_master),
     };

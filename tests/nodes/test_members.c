@@ -104,8 +104,10 @@ static const char *forward_removal(const char *command, uint64_t terms)
     const struct request *r = CONTAINER_OF(o.node->groups[0].pending[0].prev, struct request, in_group);
     assert_int_equal(r->uncertain, terms);
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
-    m.u.forward_reply = (struct peer_forward_reply){
-        .req = r->seq, .payload = SLICE_LIT("-ERR " NO_SUCH_MEMBER_TEXT "\r\n"), .number = 1};
+    m.u.forward_reply = (struct peer_forward_reply){.req = r->seq,
+                                                    .status = FORWARD_REFUSED,
+                                                    .payload = SLICE_LIT("-ERR " NO_SUCH_MEMBER_TEXT "\r\n"),
+                                                    .number = 1};
     one_peer_says(&o, &m);
     one_run(&o, 1);
     return one_take(&o, 1);

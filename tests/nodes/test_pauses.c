@@ -32,34 +32,16 @@ static int settle(struct four *started, uint64_t ms)
     return 0;
 }
 
-static void as_version_9(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_BOUNDED_PAUSES - 1;
-}
-
 static int on_raft(void **state)
 {
     (void)state;
     return settle(four_start_raft(), SETTLE_MS);
 }
 
-static int on_raft_9(void **state)
-{
-    (void)state;
-    return settle(four_start_raft_with(as_version_9), SETTLE_MS);
-}
-
 static int on_pbft(void **state)
 {
     (void)state;
     return settle(four_start(), 500);
-}
-
-static int on_pbft_9(void **state)
-{
-    (void)state;
-    return settle(four_start_with(as_version_9), 500);
 }
 
 static int stop(void **state)
@@ -357,26 +339,21 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         ON_BOTH(a_long_entry_extends_deadlines_once),
-        ON(on_raft_9, a_long_entry_extends_deadlines_once),
         ON(on_raft, a_long_read_at_a_follower_extends_deadlines_once),
         ON_BOTH(a_later_deadline_is_not_extended),
         ON_BOTH(further_pauses_add_nothing),
-        ON(on_raft_9, further_pauses_add_nothing),
         ON(on_raft, a_renewal_that_has_arrived_precedes_the_expiry),
         ON_BOTH(a_slow_follower_postpones_an_expiry_by_2_s_at_most),
-        ON(on_raft_9, a_slow_follower_postpones_an_expiry_by_2_s_at_most),
         ON(on_raft, a_starved_follower_is_slow_from_its_first_pause),
         ON(on_raft, no_command_explains_an_endless_pause),
         ON(on_raft, a_follower_that_has_recovered_is_waited_for_again),
         ON_BOTH(an_earlier_deadline_does_not_end_the_grace_period),
-        ON(on_raft_9, an_earlier_deadline_does_not_end_the_grace_period),
         ON(on_raft, a_consumer_survives_a_pause_during_its_renewal),
         ON_BOTH(delays_and_waits_ignore_a_busy_follower),
         ON(on_raft, endless_pauses_do_not_stop_timeouts),
         ON(on_pbft, short_pauses_do_not_protect_a_silent_primary),
         ON(on_pbft, a_primary_cannot_save_up_short_pauses),
         ON(on_pbft, a_primary_cannot_save_up_one_long_pause),
-        ON(on_pbft_9, a_primary_cannot_save_up_one_long_pause),
         ON(on_pbft, a_verification_counts_the_age_of_a_late_batch),
         ON_BOTH(a_starved_leader_hands_over),
         ON_BOTH(equally_starved_nodes_keep_their_leader),

@@ -17,15 +17,13 @@
 
 #define X86 PROCESSOR_X86_64
 #define ARM PROCESSOR_ARM64
-/* A program of cluster version 8, which neither reports nor stores its processor. */
-#define RELEASE PROCESSOR_UNKNOWN
 
 #define MIXED "where scripts have other results below cluster version 9"
-#define UNREPORTED "does not report its processor"
 #define MOVED "holds data of a cluster version below 9 from x86-64"
 
 enum {
     LAST = FOUR - 1,
+    BOUND_VERSION = FEATURE_PORTABLE_SCRIPTS - 1,
     PATIENCE_MS = 30000,
     RETRIES_MS = 5000 /* A refused peer tries twice in this time. */
 };
@@ -80,21 +78,15 @@ static void record_first(void *arg, uint32_t id, uint64_t index, uint64_t term, 
     *first = *first != 0 ? *first : index;
 }
 
-static void install(struct node_options *options, enum processor program)
-{
-    options->processor = program;
-    options->version_max = program == RELEASE ? FEATURE_PORTABLE_SCRIPTS - 1 : CLUSTER_VERSION_NEWEST;
-}
-
-static void all_release(int n, struct node_options *options)
+static void all_x86(int n, struct node_options *options)
 {
     (void)n;
-    install(options, RELEASE);
+    options->processor = X86;
 }
 
 static void half_arm(int n, struct node_options *options)
 {
-    install(options, n % 2 == 0 ? X86 : ARM);
+    options->processor = n % 2 == 0 ? X86 : ARM;
 }
 
 /* Returns NULL, or the reason why the node refuses its disk. */
@@ -106,7 +98,7 @@ static const char *try_restart(int n, enum processor program, enum disk disk)
     if (disk == WIPED) {
         four_wipe_disk(c.f, n);
     }
-    install(four_options(c.f, n), program);
+    four_options(c.f, n)->processor = program;
     buf_clear(&c.log[n]);
     c.first_applied[n] = 0;
     const char *refusal = four_try_restart(c.f, n);
@@ -160,7 +152,7 @@ static void replace(int n, enum processor program, enum disk disk)
     expect_caught_up(n);
 }
 
-static void start(void (*configure)(int n, struct node_options *options), uint32_t version)
+static void start(void (*configure)(int n, struct node_options *options))
 {
     c.f = c.pbft ? four_start_with(configure) : four_start_raft_with(configure);
     four_observe(c.f, record_log, NULL);
@@ -169,39 +161,60 @@ static void start(void (*configure)(int n, struct node_options *options), uint32
         four_set_disk(c.f, n, FOUR_DISK_WORKS);
     }
     for (int n = 0; n < FOUR; n++) {
-        RUN_UNTIL(node(n)->cluster_version == version);
+        RUN_UNTIL(node(n)->cluster_version == CLUSTER_VERSION_NEWEST);
         write_at(n);
     }
 }
 
-/* Upgrades the nodes from `first` to `last`, one at a time. */
-static void upgrade(int first, int last, enum processor program)
+/* Makes the first leader of a new Raft cluster begin its log as an old release did. */
+static void propose_bound_entry(void)
 {
-    for (int n = first; n <= last; n++) {
-        replace(n, program, KEPT);
+    for (int turn = 0;; turn++) {
+        int n = turn % FOUR;
+        assert_true(turn < FOUR * PATIENCE_MS);
+        if (group(n)->hosted && group(n)->leads) {
+            assert_true(cluster_version_propose(node(n), group(n), BOUND_VERSION));
+            return;
+        }
+        four_run(c.f, n == LAST);
     }
 }
 
-/* PBFT raises its version by itself. */
-static void raise_version(void)
+/* Makes the members of a new PBFT cluster report a bound version through the log first. */
+static void report_bound_version(void)
 {
-    if (!c.pbft) {
-        RUN_UNTIL(strcmp(ask(0, "CLUSTER.UPGRADE"), "+OK\r\n") == 0);
+    for (int ms = 0; members_linked(node(0)) < FOUR || members_linked(node(LAST)) < FOUR || !linked(1, 2); ms++) {
+        assert_true(ms < PATIENCE_MS);
+        four_run(c.f, 1);
     }
     for (int n = 0; n < FOUR; n++) {
-        RUN_UNTIL(group(n)->cluster_version == CLUSTER_VERSION_NEWEST);
+        node(n)->opt.version_max = BOUND_VERSION;
+    }
+    for (int n = 0; n < FOUR; n++) {
+        RUN_UNTIL(group(n)->cluster_version == BOUND_VERSION);
+    }
+    for (int n = 0; n < FOUR; n++) {
+        restart(n, X86, KEPT);
     }
 }
 
-/* Starts an x86-64 cluster of version 9 whose log has bound entries. Returns the index of the last bound script. */
+/* Starts an x86-64 cluster whose log has bound entries. Returns the index of the last one. */
 static uint64_t start_upgraded(void)
 {
-    start(all_release, FEATURE_PORTABLE_SCRIPTS - 1);
-    upgrade(0, LAST - 1, X86);
-    uint64_t bound = group(LAST - 1)->applied;
-    upgrade(LAST, LAST, X86);
-    raise_version();
-    return bound;
+    start(all_x86);
+    for (int n = 0; n < FOUR; n++) {
+        four_kill(c.f, n);
+    }
+    for (int n = 0; n < FOUR; n++) {
+        restart(n, X86, WIPED);
+    }
+    c.count = 0;
+    (c.pbft ? report_bound_version : propose_bound_entry)();
+    for (int n = 0; n < FOUR; n++) {
+        RUN_UNTIL(group(n)->cluster_version >= CLUSTER_VERSION_FLOOR && group(n)->bound_index > 0);
+        write_at(n);
+    }
+    return group(0)->bound_index;
 }
 
 /* Checks that node n has logged `reason` and gets no entry, while the others go on. */
@@ -217,69 +230,12 @@ static void expect_refused(int n, const char *reason)
 static void test_new_mixed_cluster_works(void **state)
 {
     (void)state;
-    start(half_arm, CLUSTER_VERSION_NEWEST);
+    start(half_arm);
     replace(1, ARM, WIPED);
     replace(2, X86, KEPT);
     for (int n = 0; n < FOUR; n++) {
         assert_false(logged(n, MIXED));
     }
-}
-
-static void test_one_kind_is_upgraded_with_a_wipe_and_a_rollback(void **state)
-{
-    (void)state;
-    for (enum processor kind = X86; kind <= ARM; kind++) {
-        start(all_release, FEATURE_PORTABLE_SCRIPTS - 1);
-        replace(0, kind, KEPT);
-        replace(0, RELEASE, KEPT);
-        replace(0, kind, KEPT);
-        replace(1, kind, WIPED);
-        RUN_UNTIL(linked(1, 2) && linked(1, LAST));
-        upgrade(2, LAST, kind);
-        raise_version();
-        replace(1, kind, WIPED);
-        for (int n = 0; n < FOUR; n++) {
-            assert_false(logged(n, MIXED));
-            assert_int_equal(group(n)->snapshot_index, 0);
-        }
-        four_stop(c.f);
-        c.f = NULL;
-        c.count = 0;
-    }
-}
-
-static void stay_at_first_version(int n, struct node_options *options)
-{
-    install(options, RELEASE);
-    options->version_max = n == LAST ? CLUSTER_VERSION_FIRST : options->version_max;
-}
-
-/* The upgraded member holds no bound entries here, but it has been running beside the releases. */
-static void test_empty_arm_node_joins_a_cluster_that_kept_its_first_version(void **state)
-{
-    (void)state;
-    c.f = four_start_raft_with(stay_at_first_version);
-    four_observe(c.f, record_log, NULL);
-    restart(0, ARM, KEPT);
-    RUN_UNTIL(group(0)->applied > 0);
-    restart(1, ARM, WIPED);
-    four_run(c.f, RETRIES_MS);
-    assert_true(linked(1, 2));
-    assert_int_equal(node(1)->cluster_version, CLUSTER_VERSION_FIRST);
-}
-
-static void test_mixed_peers_are_refused_at_version_8(void **state)
-{
-    (void)state;
-    start(all_release, FEATURE_PORTABLE_SCRIPTS - 1);
-    restart(LAST, ARM, WIPED);
-    expect_refused(LAST, UNREPORTED);
-    replace(LAST, RELEASE, WIPED);
-    upgrade(0, 1, X86); /* Node 2 keeps PBFT from raising the version. */
-    restart(LAST, ARM, WIPED);
-    expect_refused(LAST, MIXED);
-    assert_true(logged(0, MIXED) && logged(1, MIXED));
-    assert_int_equal(node(0)->cluster_version, FEATURE_PORTABLE_SCRIPTS - 1);
 }
 
 static void test_other_kind_joins_by_snapshot_while_writes_continue(void **state)
@@ -324,13 +280,7 @@ static void expect_directory_refused(int n)
 static void test_moved_directory_is_refused_while_it_has_bound_entries(void **state)
 {
     (void)state;
-    start(all_release, FEATURE_PORTABLE_SCRIPTS - 1);
-    upgrade(0, LAST - 1, X86);
-    expect_directory_refused(0);
-    replace(0, X86, KEPT);
-    upgrade(LAST, LAST, X86);
-    raise_version();
-
+    start_upgraded();
     write_many();
     expect_directory_refused(0);
     replace(0, X86, KEPT);
@@ -374,7 +324,7 @@ static void test_moved_directory_is_refused_if_its_bound_entries_are_not_applied
 static void test_other_second_fingerprint_is_refused(void **state)
 {
     (void)state;
-    start(half_arm, CLUSTER_VERSION_NEWEST);
+    start(half_arm);
     four_options(c.f, LAST)->portable_fingerprint = 1;
     restart(LAST, ARM, WIPED);
     expect_refused(LAST, "its script engine computes different results");
@@ -418,19 +368,6 @@ static void claim_arm(int n)
 {
     node(n)->opt.processor = node(n)->processors.directory = ARM;
     four_cut(c.f, n, false);
-}
-
-static void test_false_report_does_not_keep_an_empty_node_from_the_releases(void **state)
-{
-    (void)state;
-    start(all_release, FEATURE_PORTABLE_SCRIPTS - 1);
-    replace(LAST, X86, KEPT);
-    claim_arm(LAST);
-    restart(2, X86, WIPED);
-    RUN_UNTIL(logged(2, MIXED));
-    four_cut(c.f, 2, false);
-    expect_caught_up(2);
-    assert_false(logged(2, UNREPORTED));
 }
 
 static void test_false_report_causes_no_endless_snapshots(void **state)
@@ -484,15 +421,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         UNDER_BOTH(test_new_mixed_cluster_works),
-        UNDER_BOTH(test_one_kind_is_upgraded_with_a_wipe_and_a_rollback),
-        UNDER(raft, test_empty_arm_node_joins_a_cluster_that_kept_its_first_version),
-        UNDER_BOTH(test_mixed_peers_are_refused_at_version_8),
         UNDER_BOTH(test_other_kind_joins_by_snapshot_while_writes_continue),
         UNDER_BOTH(test_moved_directory_is_refused_while_it_has_bound_entries),
         UNDER_BOTH(test_moved_directory_is_refused_if_its_bound_entries_are_not_applied_at_the_start),
         UNDER_BOTH(test_other_second_fingerprint_is_refused),
         UNDER(pbft, test_replica_keeps_its_mixed_links_during_a_state_transfer),
-        UNDER(pbft, test_false_report_does_not_keep_an_empty_node_from_the_releases),
         UNDER(pbft, test_false_report_causes_no_endless_snapshots),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

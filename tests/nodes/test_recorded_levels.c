@@ -357,18 +357,11 @@ static void configure_unchecked(int n, struct node_options *options)
     options->sim_checks = false;
 }
 
-static void configure_without_overdraft(int n, struct node_options *options)
-{
-    configure_unchecked(n, options);
-    options->version_max = FEATURE_OVERDRAFT - 1;
-}
-
 static void test_the_disk_records_each_half_of_the_overdraft(void **state)
 {
     (void)state;
     check_disk_levels(with_data(four_start_raft_with(configure_unchecked)), LEVEL_HALF_DRAWN, LEVEL_OVERDRAWN);
     check_disk_levels(with_data(four_start_with(configure_unchecked)), LEVEL_HALF_DRAWN, LEVEL_OVERDRAWN);
-    check_disk_levels(with_data(four_start_raft_with(configure_without_overdraft)), LEVEL_FULL, LEVEL_EXHAUSTED);
 }
 
 /* One command of delayed messages takes its database past the setting and the whole reserve. */
@@ -398,36 +391,6 @@ static void test_an_overshoot_stops_no_neighbour(void **state)
     assert_reply(four_ask(f, HONEST, GREEDY, "QUEUE.PUBLISH hooks x"), "-OOM");
     assert_write(f, HONEST, RESOURCE_QUEUES, NULL);
     buf_fini(&command);
-    four_stop(f);
-}
-
-static void configure_released(int n, struct node_options *options)
-{
-    configure(n, options);
-    options->version_max = FEATURE_TENANTS - 1;
-}
-
-static void test_an_upgrade_replaces_the_common_level(void **state)
-{
-    (void)state;
-    struct four *f = with_data(four_start_with(configure_released));
-    for (int n = 0; n < FOUR; n++) {
-        set_memory(&four_node(f, n)->opt, TINY_BYTES);
-        set_memory(four_options(f, n), TINY_BYTES);
-        four_options(f, n)->version_max = FEATURE_TENANTS;
-    }
-    four_run(f, 500);
-    assert_write(f, HONEST, RESOURCE_QUEUES, "-OOM");
-    assert_write(f, HONEST, RESOURCE_LOCKS, NULL);
-    assert_true(levels_are_ample(recorded_levels(group_at(f, HONEST))));
-    for (int n = 0; n < FOUR; n++) {
-        four_kill(f, n);
-        four_restart(f, n);
-        four_run(f, 2000);
-    }
-    assert_write(f, HONEST, RESOURCE_QUEUES, "-OOM");
-    assert_write(f, HONEST, RESOURCE_LOCKS, "-OOM");
-    assert_int_equal(queue_sm_memory_level(queue_machine(group_at(f, HONEST))->sm), LEVEL_AMPLE);
     four_stop(f);
 }
 
@@ -478,7 +441,6 @@ int main(void)
         cmocka_unit_test(test_only_the_disk_can_be_overdrawn),
         cmocka_unit_test(test_the_disk_records_each_half_of_the_overdraft),
         cmocka_unit_test(test_an_overshoot_stops_no_neighbour),
-        cmocka_unit_test(test_an_upgrade_replaces_the_common_level),
         cmocka_unit_test(test_one_vote_neither_sets_nor_lifts_a_growth_limit),
         cmocka_unit_test(test_a_snapshot_keeps_the_growth_limit),
     };

@@ -82,13 +82,6 @@ static void both_carriers_use_tls_or_neither_does(void **state)
     assert_int_equal(say(gateway, opening(UUID, OTHER_MEMBER, SLICE_NONE)), 2);
 }
 
-static void an_older_member_is_sent_nothing(void **state)
-{
-    (void)state;
-    node_peer_of(o.node, OTHER_MEMBER)->version_max = FEATURE_RELAY - 1;
-    assert_int_equal(say(gateway, opening(UUID, OTHER_MEMBER, SLICE_NONE)), 0);
-}
-
 static void all_gateways_share_one_window_towards_a_member(void **state)
 {
     (void)state;
@@ -113,7 +106,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_link_passes_one_member_under_its_own_name, start, stop),
         cmocka_unit_test_setup_teardown(only_the_announced_gateway_is_admitted, start, stop),
         cmocka_unit_test_setup_teardown(both_carriers_use_tls_or_neither_does, start, stop),
-        cmocka_unit_test_setup_teardown(an_older_member_is_sent_nothing, start, stop),
         cmocka_unit_test_setup_teardown(all_gateways_share_one_window_towards_a_member, start, stop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

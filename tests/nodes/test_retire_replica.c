@@ -91,13 +91,6 @@ static int begin(void **state)
     return 0;
 }
 
-static int begin_first(void **state)
-{
-    (void)state;
-    begin_with(CLUSTER_VERSION_FIRST);
-    return 0;
-}
-
 static int end(void **state)
 {
     (void)state;
@@ -302,23 +295,6 @@ static void test_watchers_are_notified_of_the_move(void **state)
     assert_int_equal(o.node->doors != NULL && doors_want_events(o.node), 0);
 }
 
-/* Older releases cannot read the log record that retires a replica. The replica therefore stays, but the readiness
- * check ignores it. */
-static void test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing(void **state)
-{
-    (void)state;
-    char line[32];
-    snprintf(line, sizeof line, "group %u:", group);
-    one_run(&o, 5000);
-    assert_true(is_hosted());
-    assert_int_equal(last_request(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER), 0);
-    one_open(&o, 1, DOOR_HTTP);
-    one_send(&o, 1, "GET /readyz?verbose HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    const char *output = one_take(&o, 1);
-    assert_non_null(strstr(output, "disk: takes writes"));
-    assert_null(strstr(output, line));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -331,8 +307,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_requests_are_resent_when_the_same_leader_has_a_new_term, begin, end),
         cmocka_unit_test_setup_teardown(test_a_removed_replica_resends_requests_once_for_an_announced_term, begin, end),
         cmocka_unit_test_setup_teardown(test_watchers_are_notified_of_the_move, begin, end),
-        cmocka_unit_test_setup_teardown(test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing, begin_first,
-                                        end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

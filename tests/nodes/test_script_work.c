@@ -96,23 +96,6 @@ static void test_a_lock_waits_for_one_script_per_group(void **state)
     }
 }
 
-static void before_the_budget(struct node_options *n)
-{
-    n->version_max = FEATURE_SCRIPT_BUDGET - 1;
-}
-
-/* Earlier releases never skip an entry, so a cluster at their version must not either. The work per turn is still
- * bounded. */
-static void test_an_older_cluster_keeps_the_order(void **state)
-{
-    (void)state;
-    begin(before_the_budget);
-    commit_scripts_then_lock(false);
-    assert_each_ran_once();
-    assert_true(scripts_before_lock > o.options.groups);
-    one_stop(&o);
-}
-
 static void count_compiled(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)arg, (void)index, (void)term, (void)payload, (void)digest;
@@ -195,33 +178,13 @@ static void test_a_persistent_runaway_is_refused_for_longer(void **state)
     }
 }
 
-static void low_ceiling_of_version_9(struct node_options *n)
-{
-    n->work_ceiling_ms = 10;
-    n->version_max = FEATURE_SCRIPT_CONTROL - 1;
-}
-
-static void test_version_9_keeps_its_charges_and_has_no_rules(void **state)
-{
-    (void)state;
-    begin(low_ceiling_of_version_9);
-    one_send(&o, 1, "EVAL \"for i = 1, 50000 do math.sin(0) end return 1\" 0\r\n");
-    one_run(&o, 1000);
-    assert_string_equal(one_take(&o, 1), ":1\r\n");
-    assert_non_null(strstr(one_ask(&o, 1, "SCRIPT DENIED"), "-LOADING"));
-    assert_non_null(strstr(one_ask(&o, 1, "CONFIG SET work-ceiling 20"), "-LOADING"));
-    one_stop(&o);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_lock_waits_for_one_script_per_group),
-        cmocka_unit_test(test_an_older_cluster_keeps_the_order),
         cmocka_unit_test(test_compiling_is_spread_over_turns),
         cmocka_unit_test(test_a_persistent_runaway_is_refused_for_longer),
         cmocka_unit_test(test_a_snapshot_holds_the_ceiling_and_its_restraints),
-        cmocka_unit_test(test_version_9_keeps_its_charges_and_has_no_rules),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

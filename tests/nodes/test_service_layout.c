@@ -172,28 +172,6 @@ static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
     one_options = NULL;
 }
 
-static void serve_queues_at_version_4(struct node_options *n)
-{
-    n->services = QUEUES;
-    n->version_max = FEATURE_BFT;
-    n->groups = 1;
-}
-
-static void an_existing_pbft_cluster_at_its_first_version_answers_noservice(void **state)
-{
-    (void)state;
-    one_options = serve_queues_at_version_4;
-    one_start_on(&o, 1, 1, one_bft_protocol());
-    one_options = NULL;
-    one_begin_again(&o);
-    o.options.version_max = CLUSTER_VERSION_NEWEST;
-    one_begin_again(&o);
-    one_open(&o, 1, DOOR_RESP);
-    assert_int_equal(o.node->cluster_version, FEATURE_BFT);
-    assert_non_null(strstr(one_ask(&o, 1, "DEL a"), "-NOSERVICE"));
-    one_stop(&o);
-}
-
 enum { TINY_STREAM_BYTES = 64 };
 
 static void serve_queues_with_small_bounds(struct node_options *n)
@@ -287,7 +265,6 @@ int main(void)
         cmocka_unit_test(a_layout_changes_only_the_upper_half_of_the_cluster_key),
         cmocka_unit_test(groups_go_to_nodes_that_serve_them),
         cmocka_unit_test(a_cluster_begins_with_its_types_and_keeps_them),
-        cmocka_unit_test(an_existing_pbft_cluster_at_its_first_version_answers_noservice),
         cmocka_unit_test(what_fits_a_topic_cannot_fill_the_memory_of_queue_nodes),
         cmocka_unit_test(a_node_with_all_services_announces_no_layout),
     };

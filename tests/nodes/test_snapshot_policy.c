@@ -143,16 +143,6 @@ static void test_the_log_leaves_room_for_snapshots(void **state)
     }
 }
 
-static void test_log_max_keeps_the_log_short(void **state)
-{
-    (void)state;
-    struct play p;
-    play_begin(&p, 0);
-    p.disk.log_max = p.disk.log_min;
-    play_load(&p, GB, even, 6);
-    assert_true(p.log_most <= 65 * MB);
-}
-
 static void test_deleted_data_triggers_a_snapshot(void **state)
 {
     (void)state;
@@ -203,7 +193,6 @@ int main(void)
         cmocka_unit_test(test_the_log_may_be_twice_as_large_as_new_snapshots),
         cmocka_unit_test(test_an_idle_group_does_not_hold_the_log),
         cmocka_unit_test(test_the_log_leaves_room_for_snapshots),
-        cmocka_unit_test(test_log_max_keeps_the_log_short),
         cmocka_unit_test(test_deleted_data_triggers_a_snapshot),
         cmocka_unit_test(test_low_disk_space_makes_small_gains_worthwhile),
         cmocka_unit_test(test_a_held_log_is_bounded_by_the_data_and_the_disk),

@@ -63,13 +63,6 @@ static void test_a_request_is_discarded_after_a_long_suspension(void **state)
     assert_false(is_logged_after_suspension(LIMIT_IDEM_MS, LONGEST_ELECTION_MS));
 }
 
-/* Without clock polls, as under PBFT, only keepalives cross an idle link. */
-static void disable_clock_polls(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_CLOCK - 1;
-}
-
 static void fail_on_close(void *arg, int n, const struct effect *effect)
 {
     (void)arg, (void)n;
@@ -79,7 +72,10 @@ static void fail_on_close(void *arg, int n, const struct effect *effect)
 static void test_idle_links_stay_open_with_the_longest_election_timeout(void **state)
 {
     (void)state;
-    struct four *f = start(LONGEST_ELECTION_MS, disable_clock_polls);
+    struct four *f = start(LONGEST_ELECTION_MS, NULL);
+    for (int n = 0; n < FOUR; n++) {
+        four_node(f, n)->wall.poll_ms = UINT64_MAX; /* Only keepalives then cross an idle link. */
+    }
     four_observe(f, fail_on_close, NULL);
     four_run(f, 2 * LONGEST_ELECTION_MS);
     four_stop(f);

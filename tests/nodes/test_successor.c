@@ -222,7 +222,7 @@ static void check_absent_holder(enum absence how, bool leads)
 static void an_absent_holder_is_waited_for_once_and_reads_nothing_stale(void **state)
 {
     (void)state;
-    for (version = 10; version <= CLUSTER_VERSION_NEWEST; version++) {
+    for (version = CLUSTER_VERSION_FLOOR; version <= CLUSTER_VERSION_NEWEST; version++) {
         for (enum absence how = KILLED; how <= FROZEN; how++) {
             check_absent_holder(how, true);
             check_absent_holder(how, false);

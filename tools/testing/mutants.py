@@ -87,7 +87,6 @@ WHAT = {
     'S65': 'a new home begins before the leases of the old one are over',
     'S66': 'the key of an owner that was lost is not fenced',
     'S67': 'an answer is taken for an error by its first byte',
-    'S67-upgrade': 'a version 1 node is sent a result whose first byte marks an error',
     'MC6': 'a lease that had ended at its home is prolonged by the next',
     'MC14': 'a fill lease that a write has ended becomes valid again with the next lease',
     'MC17': 'a fill is refused because its lease has passed to another client',

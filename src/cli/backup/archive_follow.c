@@ -117,9 +117,6 @@ static bool refused(struct archiver *a, slice_t reply)
     bool lacks_rights = slice_ieq(word, "NOAUTH") || slice_ieq(word, "WRONGPASS") || slice_ieq(word, "NOPERM");
     if (word.len == 0 || lacks_rights || (!a->has_begun && !resp_worth_retrying(reply))) {
         give_up(a, cli_refused(a->c, reply));
-        if (memmem(reply.ptr, reply.len, "syntax error", strlen("syntax error")) != NULL) {
-            fputs("  The node's release is too old for --follow: upgrade all nodes.\n", a->c->err);
-        }
         return false;
     }
     interrupt(a, CLI_NO_QUORUM, resp_first_value(reply).str);
@@ -155,9 +152,7 @@ static bool request_mark(struct archiver *a)
     struct words complete = WORDS("CLUSTER.BACKUP", "MARK"), partial = WORDS("CLUSTER.BACKUP", "MARK", "PARTIAL");
     bool asks_partial = a->wants_partial && !a->writer.needs_chain;
     a->wants_partial = true;
-    /* A node of release 0.8.0 does not know PARTIAL. */
-    if (!call(a, asks_partial ? &partial : &complete, &reply) ||
-        (asks_partial && slice_ieq(resp_error_word(reply), "ERR") && !call(a, &complete, &reply))) {
+    if (!call(a, asks_partial ? &partial : &complete, &reply)) {
         return false;
     }
     if (!archive_get_mark(resp_first_value(reply).str, &a->target)) {
@@ -219,7 +214,7 @@ static bool report(struct archiver *a)
     if (!call(a, &w, &reply)) {
         return false;
     }
-    struct resp_value reserve = resp_first_value(reply); /* A node of release 0.8.0 replies with an error. */
+    struct resp_value reserve = resp_first_value(reply);
     b->node_reserve_bytes = reserve.type == RT_INT ? (uint64_t)reserve.num : b->node_reserve_bytes;
     a->report_due_ms = now_ms() + (reserve.type == RT_INT ? REPORT_INTERVAL_MS : WARNING_INTERVAL_MS);
     a->reported = condition;

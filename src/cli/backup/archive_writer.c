@@ -238,7 +238,7 @@ static bool prepare_segment(struct archive_writer *w)
     w->bytes = w->marked_bytes = w->first_entry_ms = 0;
     w->opened_ms = now_ms();
     w->must_close = false;
-    w->head.is_compressed = w->mark.cluster_version >= COMPRESSED_SINCE_VERSION;
+    w->head.is_compressed = true;
     archive_put_head(&w->record, &w->head);
     archive_put_mark(&w->record, &w->mark);
     if (!commit_record(w)) {
@@ -274,9 +274,7 @@ bool archive_writer_put_run(struct archive_writer *w, const struct archive_run *
     w->last_entry[run->group] = archive_run_last_entry(*run);
     w->first_entry_ms = w->first_entry_ms != 0 ? w->first_entry_ms : now_ms();
     buf_append_slice(&w->record, record);
-    if (w->head.is_compressed) {
-        compressed_record_pack(&w->record);
-    }
+    compressed_record_pack(&w->record);
     bool ok = append(w, buf_slice(&w->record)) || failed(w, "write");
     w->saved_bytes += ok ? record.len - w->record.len : 0;
     buf_clear(&w->record);

@@ -333,7 +333,7 @@ static int read_all(struct backup *b)
 
 static int write_all(struct backup *b)
 {
-    bool compresses = b->base_path != NULL && b->version >= COMPRESSED_SINCE_VERSION;
+    bool compresses = b->base_path != NULL;
     struct backup_record head = {.type = BACKUP_HEAD,
                                  .format = compresses ? COMPRESSED_FORMAT : BACKUP_FORMAT,
                                  .groups = b->groups,

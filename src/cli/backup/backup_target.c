@@ -57,8 +57,6 @@ static void notify(struct cli *c, struct resp_client *client, const char *whose)
     fprintf(c->err, "synaxis: backup: the backup is complete, but %s metrics will not show it: ", whose);
     if (!answered) {
         output_text(c->err, slice_str(client->why));
-    } else if (slice_eq(resp_error_word(reply), SLICE_LIT("ERR"))) {
-        fputs("the node runs a release before 0.6.0", c->err);
     } else {
         output_text(c->err, slice_of(reply.ptr + 1, reply.len - 3));
     }

@@ -123,7 +123,7 @@ static enum step judge_add(struct change *change, struct view *view, struct buf 
         }
         if (change->c->opt.until_done && m->report != NULL && m->groups_moving == VIEW_UNKNOWN) {
             buf_printf(text,
-                       "--wait cannot follow the progress on %s, which needs release 0.6.0 and a user that may run "
+                       "--wait cannot follow the progress on %s, which needs a user that may run "
                        "INFO: leave out --wait, and watch synaxis status",
                        m->id);
             return STEP_FAILED;
@@ -151,7 +151,7 @@ static enum step unknown_to_remove(struct view *view, const struct member *unkno
     bool left = has_left(view, unknown, text);
     text->len = len;
     buf_printf(text,
-               ". Telling a mistyped name from a removed node needs release 0.6.0 and a user that may run INFO. If %s "
+               ". Telling a mistyped name from a removed node needs a user that may run INFO. If %s "
                "was removed earlier, %s",
                unknown->id, left ? "it has no replicas left" : "it may still have replicas: run the command again");
     return STEP_FAILED;
@@ -159,7 +159,7 @@ static enum step unknown_to_remove(struct view *view, const struct member *unkno
 
 static enum step judge_remove(struct change *change, struct view *view, struct buf *text)
 {
-    /* Releases before 0.6.0 do not report former members, so the node may vanish from the view. */
+    /* Only INFO lists former members, so the node vanishes from the view of a user who may not run it. */
     struct member forgotten = {.removed = true};
     const struct member *m = view_node(view, change->node);
     snprintf(forgotten.id, sizeof forgotten.id, "%s", change->node);

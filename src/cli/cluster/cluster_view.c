@@ -101,7 +101,7 @@ static struct member *intern_node(struct view *view, slice_t name)
 
 static void read_member_list(struct view *view, const struct node_report *r)
 {
-    slice_t row, type;
+    slice_t row;
     struct resp_value zone;
     for (struct reader rows = rows_of(buf_slice(&r->nodes)); next_row(&rows, &row);) {
         struct member *m = intern_node(view, resp_field_text(row, "id"));
@@ -112,9 +112,8 @@ static void read_member_list(struct view *view, const struct node_report *r)
             copy_text(resp_field_text(row, "zone"), m->zone, sizeof m->zone);
             m->awaits_zone = resp_map_get(row, "zone", &zone) && zone.type == RT_NULL;
             view->zoned |= m->zone[0] != '\0';
-            /* Old releases leave the field out. It is empty for a node whose type is not recorded yet. */
-            view->typed |= resp_map_value(row, "node_type", &type) &&
-                           strcmp(m->type, setting_table[SETTING_NODE_TYPE].fallback) != 0;
+            /* The type is empty for a node whose type is not recorded yet. */
+            view->typed |= strcmp(m->type, setting_table[SETTING_NODE_TYPE].fallback) != 0;
         }
     }
     view->n_members = view->n_nodes;

@@ -65,14 +65,14 @@ struct group {
     uint64_t term, commit, applied, worst_lag; /* Each may be VIEW_UNKNOWN. */
     struct replica replicas[REPLICAS_MAX];
     uint32_t n_replicas;
-    /* The failures that the group survives, and those that it should. Leaders of older releases report neither. */
+    /* The failures that the group survives, and those that it should. Only its leader reports them. */
     bool has_tolerance;
     struct tolerance tolerance, expected;
     bool needs_removed_voter; /* It has just shrunk to two voters, and would need the third if one lost its disk. */
 };
 
 /* What the members say about their gateways. Each gateway reports to all, so every figure is the highest of any member.
- * Members of release 0.8.0 know only `linked`, and leave `is_detailed` false. */
+ * `is_detailed` is false if the user may not run INFO. */
 struct gateway_totals {
     bool is_detailed;
     uint64_t linked, not_reporting, failed_requests, broken_links, old_secret;

@@ -2,7 +2,10 @@
  * up. */
 #include "cli/cluster/node_report.h"
 
+#include "cli/node_release.h"
 #include "communication/resp.h"
+#include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 #include "utils/alloc.h"
 
 #include <errno.h>
@@ -51,6 +54,27 @@ static bool fetch_info(struct query *q, const char *section)
     return true;
 }
 
+/* Returns true if the node's release is older than NODE_RELEASE_MIN. A user who may not run INFO sees that only from
+ * the node's own row, which a gateway or a removed node does not have. */
+static bool is_too_old(const struct node_report *r)
+{
+    char release[32];
+    slice_t text = node_report_info(r, "synaxis_version");
+    if (text.len > 0) {
+        snprintf(release, sizeof release, "%.*s", (int)text.len, (const char *)text.ptr);
+        return strverscmp(release, NODE_RELEASE_MIN) < 0;
+    }
+    struct reader rows = reader_of(buf_slice(&r->nodes));
+    struct resp_value v;
+    resp_next(&rows, &v);
+    for (slice_t row; (row = resp_take_value(&rows)).len > 0;) {
+        if (slice_eq(resp_field_text(row, "state"), SLICE_LIT("self"))) {
+            return resp_map_get(row, "newest_version", &v) && v.num < NODE_VERSION_MIN;
+        }
+    }
+    return false;
+}
+
 static void *run_query(void *arg)
 {
     struct query *q = arg;
@@ -58,6 +82,13 @@ static void *run_query(void *arg)
     r->answered = fetch_array(q, "CLUSTER.NODES", &r->nodes) && fetch_array(q, "CLUSTER.GROUPS", &r->groups) &&
                   fetch_info(q, "server") && fetch_info(q, "synaxis") && fetch_info(q, "databases") &&
                   fetch_info(q, "upgrade");
+    if (r->answered && is_too_old(r)) {
+        r->answered = false;
+        resp_error(&r->refusal, "ERR",
+                   "the node at %s:%u runs a release before " NODE_RELEASE_MIN
+                   ": use that release's synaxis, or stop all nodes and start them with this release",
+                   r->endpoint.host, r->endpoint.port);
+    }
     resp_client_fini(&q->client);
     return NULL;
 }

@@ -95,8 +95,7 @@ void checks_of_archiver(struct switch_checks *k, struct resp_client *client)
         uint64_t healthy = info_number(&r, "archives_healthy"), progress = archive_progress(&r.info);
         node_report_fini(&r);
         if (healthy == NOT_REPORTED) {
-            buf_append_str(checks_add(k, FINDING_NOT_CHECKED),
-                           "the archiver, because the node is of an older release, or did not answer INFO");
+            buf_append_str(checks_add(k, FINDING_NOT_CHECKED), "the archiver, because the node did not answer INFO");
             return;
         }
         if (healthy > 0 && (progress > previous || o->force)) {
@@ -286,7 +285,7 @@ void checks_of_standby(struct switch_checks *k, slice_t status, uint64_t switch_
     struct buf list = {0};
     char why[300];
     if (fact(all, "nodes") == 0) {
-        buf_append_str(checks_add(k, FINDING_NOT_CHECKED), "the standby, which is starting, or of an older release");
+        buf_append_str(checks_add(k, FINDING_NOT_CHECKED), "the standby, which is starting");
         return;
     }
     buf_append_slice(&list, resp_field_text(status, "other_machines"));

@@ -55,7 +55,7 @@ static bool check_secrets(struct switch_checks *k, const struct config *c, struc
     slice_t ours = resp_field_text(reply, "caller");
     if (ours.len != sizeof s.own || !secret_compare_blind(&s, resp_field_text(reply, "node"), theirs)) {
         buf_append_str(checks_add(k, FINDING_NOT_CHECKED),
-                       "REQUIREPASS and GATEWAY_SECRET, because the old node's release is before 0.10.0, or it "
+                       "REQUIREPASS and GATEWAY_SECRET, because the old node "
                        "refuses this user CLUSTER.SWITCH COMPARE: compare them yourself");
         return true;
     }

@@ -37,7 +37,7 @@ struct import {
     int64_t source_epoch_ms;
     bool source_is_replica;    /* as of the latest import_source_offset() */
     uint64_t target_evictions; /* when the import began */
-    uint64_t target_shards;    /* 0 if its INFO does not report them */
+    uint64_t target_shards;
     bool target_is_sharded;
     bool target_lacks_counters; /* it is a Redis before 7.0, whose streams do not count entries */
     /* These are NULL unless commands are replayed. Then every visible write goes through the batch. */

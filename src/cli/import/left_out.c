@@ -66,11 +66,6 @@ void import_report_unreadable_data(struct import *im)
         import_report_left_out(&im->report, NULL, "the source has %.*s function libraries, which are not copied",
                                SHOWN(libraries));
     }
-    if (import_source_is_synaxis(im) && !im->source.has_xpending_all) {
-        import_report_left_out(&im->report, NULL,
-                               "below cluster version 9, the source cannot list the entries that QUEUE.NACK has "
-                               "returned to a stream, so they will not be pending; XAUTOCLAIM them first");
-    }
     if (import_source_is_synaxis(im)) {
         report_left_out(im, "locks", report_locks);
         report_left_out(im, "topics", report_topics);

@@ -1,5 +1,6 @@
 /* Connects `synaxis import` to its source and target, and refuses pairs of servers that it cannot work with. No message
  * here repeats the source's URL, because that may contain a password. */
+#include "cli/node_release.h"
 #include "cli/import/import.h"
 
 #include "cli/cli.h"
@@ -14,9 +15,7 @@
 #include <stdlib.h>
 #include <errno.h>
 
-/* The first cluster version that has all types of keys. */
-enum { TARGET_VERSION_MIN = 8, POLL_MS = 50, PROBE_TTL_S = 3600 };
-enum { XPENDING_ALL_VERSION = 9 };
+enum { POLL_MS = 50, PROBE_TTL_S = 3600 };
 
 /* --- The URL */
 
@@ -274,7 +273,7 @@ static bool fetch_info(struct import_server *s, struct buf *info)
     }
     buf_clear(info);
     buf_append_slice(info, reply);
-    s->has_xpending_all = info_number(info, "cluster_version:") >= XPENDING_ALL_VERSION;
+    s->has_xpending_all = info_field(info, "synaxis_version:").len > 0;
     return true;
 }
 
@@ -288,6 +287,12 @@ static bool check_source(struct import *im)
     }
     if (info_field(info, "sentinel_masters:").len > 0 && !import_source_is_synaxis(im)) {
         return import_stop(&im->report, CLI_FAILED, "the source is a Sentinel; give the address of its master");
+    }
+    if (import_source_is_synaxis(im) && info_number(info, "cluster_version:") < NODE_VERSION_MIN) {
+        return import_stop(
+            &im->report, CLI_FAILED,
+            "the source is a Synaxis cluster below cluster version %d: upgrade it, or import a backup of it",
+            NODE_VERSION_MIN);
     }
     if (im->report.cli->opt.follow && import_source_is_synaxis(im)) {
         return import_stop(&im->report, CLI_FAILED,
@@ -310,14 +315,14 @@ static bool check_target(struct import *im, struct buf *info)
             return import_stop(&im->report, CLI_FAILED,
                                "the target is not a Synaxis cluster; the URL names the source, and --nodes the target");
         }
-        if (version >= TARGET_VERSION_MIN) {
+        if (version >= NODE_VERSION_MIN) {
             return true;
         }
         if (now_ms() >= deadline_ms) {
             return import_stop(&im->report, CLI_FAILED,
                                "the target reports cluster version %" PRIu64 ", and an import needs %d. Check synaxis "
                                "status; after an upgrade of all nodes, send CLUSTER.UPGRADE",
-                               version, TARGET_VERSION_MIN);
+                               version, NODE_VERSION_MIN);
         }
         sleep_ms(POLL_MS);
     }
@@ -346,12 +351,11 @@ static bool source_sees_target(struct import *im)
     return seen;
 }
 
-/* A server without the field cluster_id is a Redis, or a release that is too old to be a member of the target. The
- * field is empty under PBFT, and while a cluster is being created. */
+/* The cluster_id field is empty under PBFT, and while a cluster is being created. */
 static bool check_distinct(struct import *im, const struct buf *target_info)
 {
     slice_t source = info_field(&im->source_info, "cluster_id:"), target = info_field(target_info, "cluster_id:");
-    if (!import_source_is_synaxis(im) || source.ptr == NULL) {
+    if (!import_source_is_synaxis(im)) {
         return true;
     }
     if (source.len > 0 && target.len > 0 ? slice_eq(source, target) : source_sees_target(im)) {

@@ -263,14 +263,11 @@ static void advance_clock(struct replica *c, uint64_t now_ms)
     c->now_ms = now_ms > c->now_ms ? now_ms : c->now_ms;
 }
 
-/* A leader of an older release does not state its commit index in a heartbeat, and may have no append to send. Its heartbeat counts only if it lets the group
- * quiesce, or if this follower has caught up with it before. */
+/* A heartbeat has the leader's commit index in `hint`, because its `commit` is capped at what this follower has. */
 static void observe_leader_commit(struct replica *c, const struct raft_msg *m)
 {
-    bool heartbeat = m->type == MSG_HEARTBEAT;
-    if (m->type == MSG_APPEND || (heartbeat && (m->hint != 0 || m->sleep || c->caught_up_term == c->term))) {
-        catch_up_observe(&c->catch_up, c->commit, heartbeat && m->hint != 0 ? m->hint : m->commit, c->now_ms);
-        c->caught_up_term = c->catch_up.done ? c->term : c->caught_up_term;
+    if (m->type == MSG_APPEND || (m->type == MSG_HEARTBEAT && m->hint != 0)) {
+        catch_up_observe(&c->catch_up, c->commit, m->type == MSG_APPEND ? m->commit : m->hint, c->now_ms);
     }
 }
 

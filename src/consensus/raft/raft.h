@@ -185,7 +185,6 @@ struct replica {
     uint64_t log_floor;      /* The node's log on disk has all entries after this index, which is at most snap_index. */
     uint64_t log_floor_term; /* The term of that entry, or 0 if it is not known. */
     struct catch_up catch_up; /* Compares a follower's commit index with that of its present leader. */
-    uint64_t caught_up_term;  /* The term in which it has last caught up, or 0 if it has needed a snapshot since. */
 };
 
 /* raft.c */

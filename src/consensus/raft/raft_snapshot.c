@@ -168,7 +168,6 @@ void raft_on_snapshot(struct replica *c, const struct raft_msg *m)
         return;
     }
     c->catch_up = (struct catch_up){0};
-    c->caught_up_term = 0;
     /* Another leader's snapshot of the same index has other bytes: its files have names of their own. */
     if (in->index != m->index || in->term != m->log_term || in->leader_term != m->term) {
         install_reset(in);

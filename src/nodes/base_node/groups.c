@@ -379,7 +379,7 @@ void group_send_status(struct node *n, struct node_group *g, struct request_id r
         request_is_waiting(n, req.seq);
     } else if (is_ours(n, req)) {
         request_refused(n, req.seq, status, 0, n->opt.self);
-    } else if (p != NULL && (status != FORWARD_WAITING || p->version_max >= FEATURE_REPORTED_WAITS)) {
+    } else if (p != NULL) {
         struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
         m.u.forward_reply.req = req.seq;
         m.u.forward_reply.status = (uint8_t)status;

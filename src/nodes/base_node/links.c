@@ -4,7 +4,8 @@
  * settles who speaks: cluster key, node number, uuid of the data directory, incarnation. Everything a turn has for a peer
  * leaves as one frame. A closed link tells consensus at once (T27).
  *
- * Invariants: L1 no message is handled before HELLO was accepted. L2 a frame is checked whole before any of it is acted upon.
+ * Invariants: L1 no message is handled before HELLO was accepted, and none but those of version_exchange.h before the peer is admitted.
+ * L2 a frame is checked whole before any of it is acted upon.
  * L3 an older incarnation of a known data directory is refused; so is a second data directory under a number whose
  * link is alive (H1). */
 #include "nodes/base_node/peers/hello.h"
@@ -35,7 +36,7 @@ enum { DIAL_FIRST_MS = 20, DIAL_MS_MAX = 250 };
 /* A link that has not been read for STALE_MS is closed. Keepalives must be more frequent, so that an idle link stays open. */
 enum { STALE_MS = LIMIT_IDEM_MS / 2, KEEPALIVE_MS_MAX = STALE_MS / 3 };
 
-#define KEYSPACE_DIFFERS "its KEYSPACE differs: unset it or make it equal on all nodes, and upgrade releases before 0.6.0, which are always sharded"
+#define KEYSPACE_DIFFERS "its KEYSPACE differs: unset it or make it equal on all nodes"
 
 static bool link_eq(const struct map_node *m, const void *key)
 {
@@ -50,7 +51,7 @@ struct link *link_find(struct node *n, link_id_t id)
 
 bool peer_linked(const struct node_peer *p)
 {
-    return p->link != 0 && p->hello_seen;
+    return p->link != 0 && p->is_admitted;
 }
 
 static bool we_dial(const struct node *n, const struct node_peer *p)
@@ -190,7 +191,7 @@ void peer_replace_link(struct node *n, struct node_peer *p, struct link *l)
     p->link = l->id;
     p->macs = &l->out;
     p->flow = (struct link_flow){0};
-    p->hello_seen = l->hello_seen = true;
+    p->is_admitted = l->hello_seen = true;
     p->heard_ms = n->now_ms;
     p->dial_failures = 0;
     p->dial_at_ms = UINT64_MAX;
@@ -217,7 +218,7 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
         cluster_meta_mark_dirty(n);
     }
     p->fresh = h->fresh;
-    p->version_max = CLUSTER_VERSION_FIRST;
+    p->version_max = 0;
     p->services = 0;
     p->bootstrap = (struct peer_bootstrap){0};
     n->bootstrap.retry_ms = 0;
@@ -228,9 +229,16 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     p->dialling = false;
     peer_replace_link(n, p, l);
     link_health_on_link_up(n, p, restarted);
+    p->is_admitted = false;
+    version_exchange_begin(n, p);
+}
+
+void links_admit(struct node *n, struct node_peer *p)
+{
+    p->is_admitted = true;
     p->disks.suspected_ms = 0;
     p->gone_told = false;
-    node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with %s%s", node_name_of(n, h->node), h->fresh ? ", which started empty" : "");
+    node_log(n, LOG_INFO, ABOUT_PEER(LINKED, p->member.id), "linked with %s%s", p->member.name, p->fresh ? ", which started empty" : "");
     cluster_version_send(n, p);
     if (!consensus_is_bft(n->opt.protocol)) {
         client_pause_announce(n, p);
@@ -267,6 +275,11 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
         link_refuse(n, l, why);
         return;
     }
+    struct node_peer *p = node_peer_of(n, h->node);
+    if (n->now_ms < p->exchange.paused_until_ms) {
+        link_close(n, l, NULL);
+        return;
+    }
     char text[400];
     if (!hello_matches_certificate(n, l, h, text)) {
         link_refuse_as(n, l, REFUSED_PEER_CERTIFICATE, text);
@@ -288,11 +301,14 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
         return; /* its proof comes with its second HELLO */
     }
     why = prove ? hello_authenticate(n, l, h, &count) : NULL;
+    if (why == HELLO_LACKS_FRAME_MACS) {
+        version_exchange_refuse(n, l, p);
+        return;
+    }
     if (why != NULL) {
         link_refuse_as(n, l, count, why);
         return;
     }
-    struct node_peer *p = node_peer_of(n, h->node);
     if (keyspace_layout_differs(n, h) && !l->hello_seen) {
         l->keyspace_differs = true;
         if (keyspace_layout_on_hello(n, p, h)) {
@@ -326,16 +342,10 @@ static bool is_copy(struct node *n, struct link *l, const struct peer_msg *m)
     return false;
 }
 
-static bool says_rules(const struct peer_msg *m)
-{
-    slice_t op = m->u.forward.payload;
-    return m->kind == PEER_FORWARD && m->u.forward.kind == FORWARD_ADMIN && op.len > 1 && op.ptr[1] >= ADMIN_VERSION; /* 3d04532 knows none of those */
-}
-
 static bool is_negotiation(const struct peer_msg *m)
 {
     slice_t op = m->u.forward.payload;
-    return says_rules(m) && (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP);
+    return m->kind == PEER_FORWARD && m->u.forward.kind == FORWARD_ADMIN && op.len > 1 && (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP);
 }
 
 static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
@@ -368,14 +378,9 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
         link_refuse(n, l, l->keyspace_differs ? KEYSPACE_DIFFERS : "it spoke before its HELLO was accepted");
         return;
     }
-    /* The peer has not reported its version: it runs the first release, or its report was lost or overtaken. A new link
-     * repeats the report. */
-    if (p->version_max == CLUSTER_VERSION_FIRST && !says_rules(m)) {
-        const char *why = cluster_version_refusal(n, p);
-        if (why != NULL) {
-            link_refuse(n, l, why);
-            return;
-        }
+    if (!p->is_admitted) {
+        version_exchange_receive(n, l, p, m);
+        return;
     }
     if (l->ignored || (p->keyspace.single != n->keyspace_layout.single && !is_negotiation(m))) {
         return;
@@ -412,7 +417,7 @@ static bool on_busy_frame(struct node *n, struct link *l, slice_t body)
         link_refuse_as(n, l, l->in.on ? REFUSED_PEER_MAC : REFUSED_PEER, "a BUSY frame is malformed or failed authentication (bad MAC)");
         return false;
     }
-    if (p != NULL && !l->ignored && !is_stale(n, l, p)) {
+    if (p != NULL && p->is_admitted && !l->ignored && !is_stale(n, l, p)) {
         p->heard_ms = n->now_ms;
         busy_on_frame(n, p, &f);
         relay_on_busy(n, l, f.elapsed_ms);
@@ -474,7 +479,9 @@ void links_down(struct node *n, link_id_t id)
     map_remove(&n->links, &l->by_id);
     gateways_link_down(n, l);
     gateway_seed_link_down(n, l->peer);
-    if (p != NULL && p->link == id) {
+    if (p != NULL && p->link == id && !p->is_admitted) {
+        links_detach(p);
+    } else if (p != NULL && p->link == id) {
         link_health_on_link_down(n, p);
         links_detach(p);
         old_copy_on_link_down(n, p);
@@ -498,6 +505,7 @@ void links_down(struct node *n, link_id_t id)
             p->dialling = false;
             p->dial_at_ms = n->now_ms + prng_range(&n->prng, DIAL_FIRST_MS / 2, DIAL_FIRST_MS);
         }
+        p->dial_at_ms = p->dial_at_ms > p->exchange.paused_until_ms ? p->dial_at_ms : p->exchange.paused_until_ms;
     }
     if (p != NULL && n->opt.is_gateway) {
         link_choice_on_link_down(n, p, l);
@@ -541,7 +549,7 @@ static void link_timers(struct node *n, struct node_peer *p)
         e->peer = p->member.id;
         buf_printf(&e->data, "%s:%u", p->member.host, p->member.peer_port);
     }
-    if (peer_linked(p) && links_is_silent(n, p)) {
+    if (p->link != 0 && links_is_silent(n, p)) {
         link_close(n, link_find(n, p->link), "silent for too long");
     }
     if (p->link == 0 && p->origin != 0 && !p->gone_told && n->now_ms - p->heard_ms > ORIGIN_GONE_MS) {
@@ -580,7 +588,8 @@ void links_timers(struct node *n)
         link_timers(n, p);
         if (keepalive && peer_linked(p) && !n->opt.is_gateway) {
             /* Idle groups send nothing, so one of these messages must keep the link from falling silent. */
-            if (!link_health_send(n, p) || n->gossip_is_due) {
+            link_health_send(n, p);
+            if (n->gossip_is_due) {
                 members_keepalive(n, p);
             }
         }

@@ -12,6 +12,7 @@
 #include "nodes/base_node/clocks/wall_clock.h"
 #include "nodes/base_node/peers/link_health.h"
 #include "nodes/base_node/peers/master_choice.h"
+#include "nodes/base_node/peers/version_exchange.h"
 #include "nodes/base_node/recovery/replaced_disk.h"
 #include "nodes/node.h"
 #include "utils/buf.h"
@@ -61,7 +62,7 @@ struct node_peer {
     uint64_t round_trip_us;      /* The link's round-trip time as measured by TCP; 0 if not known yet. */
     struct frame_mac *macs;      /* The MAC state for outgoing frames. It is owned by the link. */
     uint8_t key[PEER_KEY_BYTES]; /* The public key with which the peer last authenticated, or all zeros. */
-    bool hello_seen;
+    bool is_admitted;            /* The link may be used, because the peer's release is known to be supported. */
     /* `uuid` identifies the peer's data directory, `incarnation` is the highest number of starts seen for that
      * directory, and `boot_id` is the random ID of the process of that start. They are stored on disk
      * (membership/cluster_meta.h), to detect a peer that restarts on an outdated copy of its directory. */
@@ -84,9 +85,10 @@ struct node_peer {
     char zone[NODE_ZONE_BYTES]; /* The peer's NODE_ZONE setting, which may be empty. */
     bool zone_reported;         /* The peer has reported that setting. */
     struct peer_processor processor;
-    uint32_t version_max; /* The highest cluster version that the peer's program supports. */
+    uint32_t version_max; /* The highest cluster version that the peer's program supports; 0 if not reported yet. */
     /* The peer's last link was refused, because its release does not support CLUSTER_VERSION_FLOOR. */
     bool runs_older_release;
+    struct version_exchange exchange;
     /* The number that identifies the peer's current process in request IDs. Requests that may wait long carry it with
      * bit 0 set. */
     uint64_t origin;
@@ -146,7 +148,7 @@ struct link {
     bool ignored;
     bool uses_old_secret;     /* This node authenticates with PEER_SECRET_OLD on this link. */
     uint64_t nonce;           /* This node's nonce for the link. The peer's authenticator must cover it. */
-    struct frame_mac in, out; /* Frame MACs. They are enabled after authentication if the peer supports them. */
+    struct frame_mac in, out; /* Frame MACs. They are enabled when the peer has authenticated itself. */
     struct frame_mac busy_in; /* The MAC state for incoming BUSY frames. */
     uint64_t opened_ms;
     uint64_t number_seen; /* The sequence number of the newest FORWARD or FORWARD_REPLY received. */
@@ -166,7 +168,7 @@ struct node_peer *node_peer_of(struct node *n, node_id_t id);
 /* Returns the name of a member, a former member or this node, or "?" if the ID is unknown. */
 const char *node_name_of(const struct node *n, node_id_t id);
 
-/* Returns true if the peer has a link whose HELLO was accepted. */
+/* Returns true if the peer has a link and was admitted on it (peers/version_exchange.h). */
 bool peer_linked(const struct node_peer *p);
 
 /* Adds member `m` to the peer table, or updates its address. Logs a warning if the table is full. */
@@ -184,6 +186,9 @@ void link_refuse_as(struct node *n, struct link *l, enum refused_reason count, c
 
 /* Makes a link, whose HELLO has been accepted, the current one of the peer. Its previous link is closed. */
 void peer_replace_link(struct node *n, struct node_peer *p, struct link *l);
+
+/* Starts to use the link of a member that has reported a supported release. */
+void links_admit(struct node *n, struct node_peer *p);
 
 /* Records that the peer's link has ended, and discards its unsent output. */
 void links_detach(struct node_peer *p);
@@ -238,7 +243,7 @@ uint64_t links_deadline(const struct node *n);
 /* Frees all links and the peers' output buffers. */
 void links_fini(struct node *n);
 
-/* Appends a message to this turn's frame for the peer, which must be linked. The message is lost if the link goes
+/* Appends a message to this turn's frame for the peer, which must have a link. The message is lost if the link goes
  * down. */
 void links_send(struct node *n, struct node_peer *p, const struct peer_msg *m);
 

@@ -103,7 +103,7 @@ void reads_report_waiting(struct node *n, uint64_t req, node_id_t from)
     struct node_peer *p = requester_by_id(n, from);
     if (from == 0) {
         request_is_waiting(n, req);
-    } else if (p != NULL && peer_linked(p) && p->version_max >= FEATURE_REDIS_7_4) {
+    } else if (p != NULL && peer_linked(p)) {
         links_send(n, p, &(struct peer_msg){.kind = PEER_FORWARD_REPLY, .u.forward_reply = {.req = req, .status = FORWARD_WAITING}});
     }
 }

@@ -121,10 +121,7 @@ static void send_request(struct node *n, const struct node_group *g, struct node
 
 void rejoin_report_no_replica(struct node *n, const struct node_group *g, struct node_peer *to)
 {
-    /* A node with an empty disk may not learn the cluster version before there is a leader. The receiver checks it. */
-    if (n->cluster_version >= FEATURE_TWO_VOTER_RECOVERY || n->fresh) {
-        send_request(n, g, to);
-    }
+    send_request(n, g, to);
 }
 
 void rejoin_ask(struct node *n, struct node_group *g)
@@ -167,12 +164,12 @@ void rejoin_asked(struct node *n, struct node_group *g, node_id_t who)
     if (group_leads(g) && g->ready) {
         admit(n, g, who);
     }
-    /* A leader of an older release removes one of two voters in a single step, possibly without that replica's
+    /* In an old log, a leader may have removed one of two voters in a single step, possibly without that replica's
      * knowledge. The replica must then not be elected, because the other voter went on alone. So a replica that the
      * placement no longer names takes part only if it has itself applied an entry of a later version. */
-    uint32_t version = config_find(&g->placement, n->opt.self) >= 0 ? cluster_version_of(n, g) : g->cluster_version;
+    bool takes_part = config_find(&g->placement, n->opt.self) >= 0 || g->cluster_version >= FEATURE_TWO_VOTER_RECOVERY;
     const struct node_peer *p = node_peer_of(n, who);
-    if (g->hosted && g->consensus != NULL && version >= FEATURE_TWO_VOTER_RECOVERY && p != NULL && p->uuid != 0) {
+    if (g->hosted && g->consensus != NULL && takes_part && p != NULL && p->uuid != 0) {
         consensus_voter_lost(g->consensus, who, p->uuid);
     }
 }

@@ -191,14 +191,12 @@ static node_id_t route_guess(struct node *n, struct node_group *g, struct reques
 
 /* Returns true if a write that an overloaded leader has refused is tried again. The second half of its timeout is left
  * for the commit, so that lasting overload gives BUSY and not an unknown outcome. A request that may block, such as a
- * lock request with WAIT, also has its waiting time, but only a few attempts, because that time may be unlimited. A
- * write of a chain is refused at once if the leader may be too old to hold back the writes behind it. */
+ * lock request with WAIT, also has its waiting time, but only a few attempts, because that time may be unlimited. */
 static bool waits_for_room(const struct node *n, const struct request *r)
 {
-    bool keeps_order = r->chain == CHAIN_NONE || n->cluster_version >= FEATURE_WRITE_CHAINS;
     uint64_t age_ms = n->now_ms - r->began_ms;
     bool has_time = age_ms < n->opt.request_timeout_ms / 2 || r->timeout_extensions > 0 || (r->waits && age_ms < r->wait_ms);
-    return keeps_order && has_time && (!r->waits || r->busy_refusals < BLOCKING_ATTEMPTS);
+    return has_time && (!r->waits || r->busy_refusals < BLOCKING_ATTEMPTS);
 }
 
 /* The leader cannot take it now. "Nothing was done" is an answer only when no earlier attempt may still be done. */

@@ -393,7 +393,6 @@ const struct service CACHE_SERVICE = {
     .api = &cache_api,
     .views = {&CACHE_VIEW},
     .txn_ops = &CACHE_TXN_OPS,
-    .any_first_byte = true,
     .node_bytes = sizeof(struct node_cache),
     .group_bytes = sizeof(struct group_cache),
     .open = cacher_open,

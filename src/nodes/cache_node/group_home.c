@@ -52,7 +52,7 @@ static void home_send(void *arg, node_id_t to, const struct cache_msg *m)
         completed.txn = q->cause == 0 && m->txn != 0 ? CAUSE_FLUSH : q->cause;
     }
     m = &completed;
-    if (m->kind != CACHE_MSG_DATA || settled_covers(q->n, g, reveals) || MUTANT("SETTLED_VALUE")) {
+    if (m->kind != CACHE_MSG_DATA || settled_covers(g, reveals) || MUTANT("SETTLED_VALUE")) {
         cache_send(q->n, to, m);
     } else if (g->settled.held_bytes < HELD_BYTES_MAX) {
         struct buf encoded = {0};

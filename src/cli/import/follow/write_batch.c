@@ -50,21 +50,6 @@ static void name_position_key(struct import *im, uint16_t slot, char key[POSITIO
              im->seed);
 }
 
-static int64_t group_of_slot(struct write_batch *b, uint16_t slot)
-{
-    char key[POSITION_KEY_BYTES], reason[IMPORT_REASON_BYTES];
-    struct buf reply = {0};
-    struct resp_value group = {0};
-    name_position_key(b->im, slot, key);
-    if (import_call(&b->servers[0], &reply, ARGS(WORD("CACHE.STATE"), slice_str(key))) &&
-        !resp_map_get(buf_slice(&reply), "group", &group)) {
-        import_stop(&b->im->report, CLI_FAILED, "cannot tell how the target is sharded: %s",
-                    import_describe_error(&b->servers[0], buf_slice(&reply), reason));
-    }
-    buf_fini(&reply);
-    return group.num;
-}
-
 struct write_batch *write_batch_new(struct import *im)
 {
     struct write_batch *b = xcalloc(1, sizeof *b);
@@ -77,9 +62,6 @@ struct write_batch *write_batch_new(struct import *im)
     }
     bool sharded = im->target_is_sharded && im->target_database <= 0;
     int64_t shards = sharded ? (int64_t)im->target_shards : 1;
-    if (shards == 0) { /* A release that does not report its shards numbers their groups consecutively. */
-        shards = group_of_slot(b, RING_SLOTS - 1) - group_of_slot(b, 0) + 1;
-    }
     b->shards = shards >= 1 && shards <= RING_SLOTS ? (uint32_t)shards : 1;
     b->n_lanes = b->shards + DATABASES - 1;
     b->lanes = xcalloc(b->n_lanes, sizeof *b->lanes);

@@ -89,16 +89,9 @@ uint64_t busy_request_extension_ms(const struct node *n, const struct request *r
     if (r->paused_ms == UINT64_MAX) {
         return 0;
     }
-    uint64_t ms = n->busy.paused_ms - r->paused_ms, slowed_ms = n->groups[r->group].clock_duty.slowed_at_ms;
     bool has_wait = r->waits && r->wait_ms != WAIT_FOREVER;
-    if (!has_wait || n->cluster_version >= FEATURE_BOUNDED_PAUSES) {
-        struct extension e = extension_of(&n->busy, r->began_ms + (has_wait ? r->wait_ms : 0), n->now_ms);
-        return min_u64(ms, e.limit_ms - min_u64(e.paused_ms, e.limit_ms));
-    }
-    /* The wait ends by the group's log time. An older Raft leader stops that for pauses, which it may have measured as
-     * longer than this node, and under PBFT log time also runs slowly after them. */
-    uint64_t until_ms = slowed_ms > r->began_ms ? slowed_ms + r->wait_ms + n->opt.request_timeout_ms : 0;
-    return max_u64(2 * ms, until_ms - min_u64(until_ms, n->now_ms));
+    struct extension e = extension_of(&n->busy, r->began_ms + (has_wait ? r->wait_ms : 0), n->now_ms);
+    return min_u64(n->busy.paused_ms - r->paused_ms, e.limit_ms - min_u64(e.paused_ms, e.limit_ms));
 }
 
 /* Records the part of a pause of `length_ms` that follows all recorded ones, and returns the length of that part. */
@@ -245,10 +238,9 @@ uint64_t node_busy_limit_ms(const struct node *n)
 
 bool node_busy_link(struct node *n, uint64_t link, struct frame_mac *mac)
 {
-    const struct link *l =
-        n->opt.version_max >= FEATURE_LONG_COMMANDS && !n->opt.is_gateway ? link_find(n, link) : NULL;
+    const struct link *l = !n->opt.is_gateway ? link_find(n, link) : NULL;
     const struct node_peer *p = l != NULL ? requester_by_id(n, l->peer) : NULL;
-    bool takes_frames = p != NULL && p->link == link && peer_linked(p) && p->version_max >= FEATURE_LONG_COMMANDS;
+    bool takes_frames = p != NULL && p->link == link && peer_linked(p);
     if (takes_frames) {
         *mac = busy_frame_mac(p->macs);
     }

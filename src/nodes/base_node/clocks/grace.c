@@ -1,10 +1,7 @@
 /* Keeps the grace periods, and derives each group's horizon from them (grace.h). */
 #include "nodes/base_node/clocks/grace.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
-
-enum { LONG_LAG_MS = GRACE_PERIOD_MS + 1500 };
 
 static void find_oldest(struct node *n)
 {
@@ -73,9 +70,7 @@ uint64_t grace_horizon_ms(const struct node *n, const struct node_group *g)
 
 void grace_put_horizon(const struct node *n, const struct node_group *g, struct buf *op)
 {
-    if (cluster_version_of(n, g) >= FEATURE_BOUNDED_PAUSES) {
-        buf_put_u64(op, grace_horizon_ms(n, g));
-    }
+    buf_put_u64(op, grace_horizon_ms(n, g));
 }
 
 uint64_t grace_due_ms(const struct node *n, const struct node_group *g, uint64_t fixed_ms, uint64_t renewable_ms)
@@ -83,12 +78,6 @@ uint64_t grace_due_ms(const struct node *n, const struct node_group *g, uint64_t
     uint64_t first_ms = fixed_ms < renewable_ms ? fixed_ms : renewable_ms;
     if (lag_ms(n) == 0 || first_ms == UINT64_MAX) {
         return first_ms;
-    }
-    if (cluster_version_of(n, g) < FEATURE_BOUNDED_PAUSES) {
-        /* Without a horizon the operation expires everything. All deadlines therefore wait, including those that
-         * passed just before the pause, and after a long one those whose own grace period ended during it. */
-        renewable_ms = first_ms + (lag_ms(n) > LONG_LAG_MS ? LONG_LAG_MS : BUSY_PAUSE_MS);
-        fixed_ms = UINT64_MAX;
     }
     renewable_ms = renewable_ms <= grace_horizon_ms(n, g) ? renewable_ms + lag_ms(n) : UINT64_MAX;
     return fixed_ms < renewable_ms ? fixed_ms : renewable_ms;

@@ -10,6 +10,7 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "utils/compare.h"
@@ -134,11 +135,11 @@ static bool propose(struct node *n, struct node_group *g, const struct group_clo
 
 /* --- A new Raft leader */
 
-bool group_clock_is_resuming(const struct node *n, const struct node_group *g)
+bool group_clock_is_resuming(const struct node_group *g)
 {
     /* A group whose clock has no origin_ms yet needs no wait. But a new leader may not have applied the entry that sets
-     * it, so `anchored` cannot be trusted here. Only an old cluster version proves that there is no such entry. */
-    return g->may.keep_time && !g->ready && !g->clock_duty.resumed && cluster_version_of(n, g) >= FEATURE_CLOCK;
+     * it, so `anchored` cannot be trusted here. */
+    return g->may.keep_time && !g->ready && !g->clock_duty.resumed;
 }
 
 /* Returns true if a new leader should wait for more peers' wall clocks before it measures the downtime. After a restart
@@ -208,8 +209,7 @@ bool group_clock_resume(struct node *n, struct node_group *g)
 void group_clock_stop(struct node *n, struct node_group *g, uint64_t ms)
 {
     struct clock_duty *duty = &g->clock_duty;
-    bool runs = group_leads(g) && g->may.keep_time && (g->ready || duty->resumed);
-    if (runs && cluster_version_of(n, g) >= FEATURE_LONG_COMMANDS) {
+    if (group_leads(g) && g->may.keep_time && (g->ready || duty->resumed)) {
         g->lead_at_ms += ms;
         duty->propose_at_ms = duty->unproposed_ms == 0 ? n->now_ms - ms + PAUSE_ENTRY_MS : duty->propose_at_ms;
         duty->unproposed_ms += ms;
@@ -283,7 +283,7 @@ uint64_t group_clock_wake_ms(const struct node *n, const struct node_group *g)
 {
     const struct leader_entry *entry = &g->clock_duty.entry;
     struct group_clock unused;
-    if (cluster_version_of(n, g) < FEATURE_CLOCK || entry->index != 0) {
+    if (!floor_is_reached(n) || entry->index != 0) {
         return UINT64_MAX;
     }
     uint64_t at = needs_origin(n, g, &unused) ? n->now_ms : tick_at_ms(n, g);
@@ -301,8 +301,7 @@ void group_clock_duty(struct node *n, struct node_group *g)
 void group_clock_tick(struct node *n, struct node_group *g)
 {
     struct leader_entry *entry = &g->clock_duty.entry;
-    bool needed = cluster_version_of(n, g) >= FEATURE_CLOCK && leader_entry_can_propose(n, g, entry) &&
-                  idle_limit_ms(g) != UINT64_MAX;
+    bool needed = floor_is_reached(n) && leader_entry_can_propose(n, g, entry) && idle_limit_ms(g) != UINT64_MAX;
     if (needed && leader_entry_has_room(n, entry)) {
         propose(n, g, NULL);
     }
@@ -339,7 +338,7 @@ static uint64_t step_after_long_entry(struct group_clock *c, uint64_t step)
 /* Under PBFT every entry carries two times. e->wall_ms is a Unix time that a quorum has checked. `entry_ms` is the
  * protocol's own clock, which stops during a view change but keeps running while all replicas are down. Log time
  * follows the protocol's clock, with long gaps shortened, and the remaining Unix time counts as downtime. */
-uint64_t group_clock_advance(const struct node *n, struct node_group *g, const struct applied_op *e, uint64_t entry_ms)
+uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms)
 {
     if (e->requester == 0 || g->cluster_version < FEATURE_CLOCK) {
         return entry_ms;
@@ -349,7 +348,6 @@ uint64_t group_clock_advance(const struct node *n, struct node_group *g, const s
     uint64_t step = entry_ms > previous ? entry_ms - previous : 0, elapsed = elapsed_ms(g, e->wall_ms);
     if (c.slow_ms > 0 || (c.expects_pause && step >= BUSY_PAUSE_MS)) {
         step = step_after_long_entry(&c, step);
-        g->clock_duty.slowed_at_ms = n->now_ms;
     } else if (step > PBFT_STEP_MS_MAX || elapsed > step) {
         uint64_t idle = min_u64(elapsed, CLOCK_IDLE_MS_MAX), longest = (uint64_t)PBFT_STEP_MS_MAX + c.pause_ms;
         step = idle_limit_ms(g) != UINT64_MAX ? min_u64(step, longest) : step > idle ? step : idle;

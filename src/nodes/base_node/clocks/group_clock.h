@@ -38,7 +38,6 @@ struct clock_duty {
     /* Raft only: the time for which log time has stood still (group_clock_stop) and that is not yet part of the
      * downtime, the part of it that no entry carries yet, and when an entry is due for that part. */
     uint64_t unapplied_ms, unproposed_ms, propose_at_ms;
-    uint64_t slowed_at_ms; /* PBFT only: when this replica last applied an entry for which log time ran slowly. */
 };
 
 /* The longest time for which a group with a pending deadline writes no entry. */
@@ -58,7 +57,7 @@ void group_clock_set(struct node_group *g, const struct group_clock *c);
 bool group_clock_resume(struct node *n, struct node_group *g);
 
 /* Returns true if this leader must refuse writes for now, because group_clock_resume may still move the clocks. */
-bool group_clock_is_resuming(const struct node *n, const struct node_group *g);
+bool group_clock_is_resuming(const struct node_group *g);
 
 /* Returns the monotonic time at which a leader that is serving requests must next call group_clock_duty, or UINT64_MAX
  * for never. */
@@ -89,7 +88,7 @@ void group_clock_on_long_entry(struct node_group *g, const struct applied_op *e,
 
 /* Returns the log time of the operation that is applied next, given the time that its entry carries. Under PBFT this
  * also advances the downtime, and notifies the services of a view change. */
-uint64_t group_clock_advance(const struct node *n, struct node_group *g, const struct applied_op *e, uint64_t entry_ms);
+uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms);
 
 /* Returns the Unix time of the newest applied entry. The clock must be anchored. */
 uint64_t group_clock_applied_wall_ms(const struct node_group *g);

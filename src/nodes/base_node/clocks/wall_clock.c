@@ -38,16 +38,13 @@ static void send_times(struct node *n, struct node_peer *p, uint8_t code, uint64
     buf_put_u8(&op, code);
     buf_put_u64(&op, requested_ms);
     buf_put_u64(&op, own_reading_ms(n));
-    admin_notify(n, p, 0, buf_slice(&op));
+    admin_send(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
 
 void wall_clock_poll(struct node *n, struct node_peer *p)
 {
-    bool is_bft = consensus_is_bft(n->opt.protocol);
-    if (is_bft ? p->version_max >= FEATURE_PBFT_CLOCKS : n->opt.version_max >= FEATURE_CLOCK) {
-        send_times(n, p, ADMIN_CLOCK_REQUEST, n->now_ms);
-    }
+    send_times(n, p, ADMIN_CLOCK_REQUEST, n->now_ms);
 }
 
 /* Returns true if the reply to a request sent at `requested_ms` should replace the peer's sample. A late reply gives a
@@ -183,7 +180,9 @@ void wall_clock_update(struct node *n)
         n->now_ms >= n->wall.poll_ms || (!n->opt.is_gateway && n->wall.correction_ms != 0 && n->wall.outvoted_ms == 0);
     n->wall.poll_ms = poll ? n->now_ms + POLL_MS : n->wall.poll_ms;
     for (uint32_t i = 0; poll && i < n->n_peers; i++) {
-        wall_clock_poll(n, &n->peers[i]);
+        if (peer_linked(&n->peers[i])) {
+            wall_clock_poll(n, &n->peers[i]);
+        }
     }
     uint32_t count = sort_samples(n, low, high);
     if (count == 0) {

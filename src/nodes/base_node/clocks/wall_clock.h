@@ -38,8 +38,7 @@ struct wall_clock {
     uint64_t outvoted_ms;  /* Since when this node's clock has been far outside `agreed`; 0 if it is not. */
 };
 
-/* Asks a connected peer for its wall clock. Does nothing if either node runs a release without FEATURE_CLOCK, or under
- * PBFT without FEATURE_PBFT_CLOCKS. */
+/* Asks a peer for its wall clock. The peer must have a link, but need not be admitted yet. */
 void wall_clock_poll(struct node *n, struct node_peer *p);
 
 /* Handles the payload of a FORWARD_ADMIN message. Returns false if it is neither a clock request nor a clock reply. */

@@ -120,6 +120,7 @@ bool cluster_description_get(slice_t message, struct cluster_description *d)
     d->settings = reader_bytes(&r);
     d->members = reader_bytes(&r);
     d->policies = reader_bytes(&r);
+    /* Release 0.8.0 omits the last field. Its description is read all the same, to refuse it for its version. */
     d->leaving = reader_left(&r) > 0 ? reader_bytes(&r) : SLICE_NONE;
     return is_description && r.ok;
 }

@@ -26,7 +26,7 @@ struct cluster_description {
     struct login_rule login[2];
     char key_checks[2][PASSWORD_DIGEST_BYTES];
     slice_t settings, members, policies;
-    slice_t leaving; /* The removed members that the sender is still linked to. Release 0.8 sends none. */
+    slice_t leaving; /* The removed members that the sender is still linked to. */
 };
 
 /* Appends this member's ADMIN_DESCRIPTION. */

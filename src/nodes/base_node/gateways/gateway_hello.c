@@ -6,6 +6,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/hello.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "utils/config.h"
@@ -15,8 +16,8 @@ static const char *const REFUSALS[GATEWAY_REFUSALS] = {
     [GATEWAY_TOO_EARLY] = "the member is not ready to serve gateways yet",
     [GATEWAY_UNDER_PBFT] = "gateways do not work with CONSENSUS_TYPE=pbft: connect applications to the members",
     [GATEWAY_WRITE_BACK] = "gateways do not work with CACHE_WRITE_POLICY=back: connect applications to the members",
-    [GATEWAY_OLD_CLUSTER] = "gateways need cluster version 10: upgrade the members, and run synaxis cluster upgrade",
-    [GATEWAY_OLD_PROGRAM] = "the cluster version is newer than the gateway supports: upgrade the gateway",
+    [GATEWAY_OLD_CLUSTER] = GATEWAY_OLD_CLUSTER_TEXT,
+    [GATEWAY_OLD_PROGRAM] = "the gateway's release is too old for this member or its cluster: upgrade the gateway",
     [GATEWAY_MEMBER_LACKS_SECRET] = "the member has no GATEWAY_SECRET: set the same one on all members and gateways",
     [GATEWAY_LACKS_SECRET] = "the gateway has no GATEWAY_SECRET: give it the one that the members have",
     [GATEWAY_ID_TAKEN] = "another gateway has drawn the same number",
@@ -37,7 +38,7 @@ static void refuse(struct node *n, struct link *l, const char *why)
 static bool authenticate(struct node *n, struct link *l, const struct peer_hello *h)
 {
     enum refused_reason reason;
-    if (has_secret(n) && (hello_authenticate(n, l, h, &reason) != NULL || !l->in.on)) {
+    if (has_secret(n) && hello_authenticate(n, l, h, &reason) != NULL) {
         refuse(n, l, "its GATEWAY_SECRET differs");
         return false;
     }
@@ -74,7 +75,7 @@ static enum gateway_refusal judge_cluster(const struct node *n)
     if (n->cluster_id == 0 || n->bootstrap.waiting || n->divergence.found) {
         return GATEWAY_TOO_EARLY;
     }
-    return n->cluster_version < FEATURE_GATEWAYS ? GATEWAY_OLD_CLUSTER : GATEWAY_ADMITTED;
+    return floor_is_reached(n) ? GATEWAY_ADMITTED : GATEWAY_OLD_CLUSTER;
 }
 
 static enum gateway_refusal judge_gateway(const struct node *n, const struct link *l, const struct peer_hello *h)

@@ -22,6 +22,8 @@ enum gateway_refusal {
     GATEWAY_REFUSALS
 };
 
+#define GATEWAY_OLD_CLUSTER_TEXT "the member's release or cluster version is too old: upgrade the cluster first"
+
 static inline uint32_t gateway_hello_version(const struct peer_hello *h)
 {
     return (uint32_t)h->incarnation;

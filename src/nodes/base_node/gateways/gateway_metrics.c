@@ -126,7 +126,7 @@ void gateway_metrics_answer(struct node *n, struct node_peer *from, struct reade
     }
     struct gateway_metrics *g = n->as_gateway->metrics;
     if (g == NULL) {
-        /* Earlier requests are left out. Under older members they may be those of weeks, and scraped already. */
+        /* Earlier requests are left out, because they may have been scraped at this gateway already. */
         g = n->as_gateway->metrics = xcalloc(1, sizeof *g);
         take_batch(n, &g->sent[0].records);
         buf_clear(&g->sent[0].records);
@@ -169,12 +169,10 @@ void gateway_metrics_free(struct node *n)
 
 void gateway_metrics_poll(struct node *n, struct gateway *w)
 {
-    if (w->peer.version_max >= FEATURE_GATEWAY_METRICS) {
-        uint8_t op[2 + sizeof w->poll_number] = {SERVICE_ADMIN, ADMIN_GATEWAY_METRICS};
-        w->poll_number = w->poll_number != 0 ? w->poll_number : hash_u64(hash_u64(n->boot_id) + n->now_ms);
-        le64_put(op + 2, w->poll_number);
-        admin_notify(n, &w->peer, 0, slice_of(op, sizeof op));
-    }
+    uint8_t op[2 + sizeof w->poll_number] = {SERVICE_ADMIN, ADMIN_GATEWAY_METRICS};
+    w->poll_number = w->poll_number != 0 ? w->poll_number : hash_u64(hash_u64(n->boot_id) + n->now_ms);
+    le64_put(op + 2, w->poll_number);
+    admin_notify(n, &w->peer, 0, slice_of(op, sizeof op));
 }
 
 /* Reads a record, and adds it to `cells` unless that is NULL. What only a later release knows counts as "other". */

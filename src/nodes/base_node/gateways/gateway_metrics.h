@@ -12,7 +12,7 @@
 
 #include "nodes/base_node/gateways/gateway_table.h"
 
-/* On a member, asks a gateway for its metrics, unless its release is older than 0.10.0. */
+/* On a member, asks a gateway for its metrics. */
 void gateway_metrics_poll(struct node *n, struct gateway *w);
 
 /* On a gateway, answers a member's ADMIN_GATEWAY_METRICS. */

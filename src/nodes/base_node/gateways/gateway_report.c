@@ -77,9 +77,6 @@ static void read_broken_links(struct node *n, struct reader *r, struct gateway_r
 bool gateway_report_receive(struct node *n, struct gateway *w, struct reader *r)
 {
     w->clients = reader_u32(r);
-    if (reader_done(r)) {
-        return true;
-    }
     struct gateway_report in = {.failed_requests = reader_u64(r)};
     uint64_t acknowledged = reader_u64(r);
     in.usage_round = reader_u64(r);
@@ -125,7 +122,7 @@ static bool uses_old_secret(const struct node *n, const struct gateway *w)
 
 static const char *release_of(const struct gateway *w)
 {
-    return w->report != NULL ? w->report->release : w->peer.version_max == FEATURE_GATEWAYS ? "0.8.0" : "unknown";
+    return w->report != NULL ? w->report->release : "unknown";
 }
 
 /* The totals over the linked gateways. */

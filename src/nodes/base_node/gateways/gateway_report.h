@@ -4,7 +4,7 @@
 
 #include "nodes/base_node/gateways/gateway_table.h"
 
-/* A member's copy of a gateway's latest report. A gateway of release 0.8.0 has none, as it only counts its clients. */
+/* A member's copy of a gateway's latest report. */
 struct gateway_report {
     char release[32];
     uint64_t failed_requests, usage_round;

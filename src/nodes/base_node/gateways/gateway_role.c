@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/base_node/gateways/gateway_credentials.h"
+#include "nodes/base_node/gateways/gateway_hello.h"
 #include "nodes/base_node/gateways/gateway_metrics.h"
 #include "nodes/base_node/gateways/gateway_report.h"
 #include "nodes/base_node/gateways/gateway_search.h"
@@ -20,7 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { FIRST_WARNING_MS = 2000, WARNING_INTERVAL_MS = 10000 };
+enum { FIRST_WARNING_MS = 2000, WARNING_INTERVAL_MS = 10000, OLD_MEMBER_PAUSE_MS = 2000 };
 /* A stopping gateway waits this long for an application that reconnects for each request. */
 enum { IDLE_MS = 3000 };
 
@@ -134,6 +135,10 @@ static void on_description(struct node *n, struct node_peer *p, slice_t message)
     struct cluster_description d;
     if (!cluster_description_get(message, &d)) {
         links_drop(n, p, "its description of the cluster is malformed");
+    } else if (d.version_max < CLUSTER_VERSION_FLOOR) {
+        n->as_gateway->warn_ms = UINT64_MAX;
+        p->exchange.paused_until_ms = n->now_ms + OLD_MEMBER_PAUSE_MS;
+        links_drop(n, p, GATEWAY_OLD_CLUSTER_TEXT);
     } else if (!can_serve(n, &d)) {
         return;
     } else if (gateway_is_discovering(n)) {
@@ -162,7 +167,7 @@ void gateway_link_up(struct node *n, struct node_peer *p, struct link *l, const 
         return;
     }
     n->as_gateway->members[p - n->peers].uses_old_secret = l->uses_old_secret;
-    p->version_max = FEATURE_GATEWAYS;
+    p->version_max = CLUSTER_VERSION_FLOOR; /* The description follows, and has the exact value. */
     p->resp_port = (uint16_t)h->resp_port;
     p->http_port = (uint16_t)h->http_port;
     snprintf(p->client_host, sizeof p->client_host, "%.*s", (int)h->client_host.len, (const char *)h->client_host.ptr);
@@ -250,8 +255,7 @@ void gateway_duty(struct node *n)
         if (n->now_ms >= own->warn_ms) {
             own->warn_ms = n->now_ms + WARNING_INTERVAL_MS;
             node_log(n, LOG_WARN, ABOUT(START),
-                     "no member has admitted this gateway yet: CLUSTER_NODES must list their peer ports, and they "
-                     "need release 0.8.0 or later");
+                     "no member has admitted this gateway yet: CLUSTER_NODES must list their peer ports");
         }
         return;
     }

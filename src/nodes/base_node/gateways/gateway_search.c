@@ -124,10 +124,7 @@ void gateway_seed_receive(struct node *n, struct link *l, const struct peer_msg 
     if (!seed->is_foreign) {
         n->as_gateway->search->lost_ms = 0;
         n->opt.gateway.seed = seed->node;
-        /* The seed itself may be a removed leader, which members of release 0.8 do not list. */
-        if (gateway_learn_nodes(n, &d) && !node_is_member(n, seed->node.id)) {
-            learn_node(n, &seed->node);
-        }
+        gateway_learn_nodes(n, &d);
     } else if (n->switching.known.phase == SWITCH_COMMITTED || is_cluster_gone(n, n->as_gateway->search)) {
         gateway_exit(n, GATEWAY_EXIT_CLUSTER, "CLUSTER_NODES leads to another cluster now: start the gateway again");
     }

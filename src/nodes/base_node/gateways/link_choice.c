@@ -24,7 +24,7 @@ static struct node_peer *choose_relay(struct node *n, uint32_t attempt)
     struct node_peer *usable[NODE_PEERS_MAX];
     uint32_t count = 0;
     for (struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
-        if (relay_can_use(n, p)) {
+        if (relay_can_use(p)) {
             usable[count++] = p;
         }
     }

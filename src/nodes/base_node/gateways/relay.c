@@ -238,10 +238,9 @@ struct buf *relay_output(const struct link *l)
 
 /* --- Opening */
 
-bool relay_can_use(const struct node *n, const struct node_peer *p)
+bool relay_can_use(const struct node_peer *p)
 {
-    return p != NULL && peer_linked(p) && !link_is_relayed(p->link) && p->version_max >= FEATURE_RELAY &&
-           n->opt.version_max >= FEATURE_RELAY;
+    return p != NULL && peer_linked(p) && !link_is_relayed(p->link);
 }
 
 /* Makes the channel one end of a link. A member accepts only the HELLO of the channel's gateway on it. */
@@ -274,7 +273,7 @@ link_id_t relay_open(struct node *n, struct node_peer *via, node_id_t member)
 static void extend(struct node *n, struct relay_channel *c)
 {
     const struct node_peer *to = node_peer_of(n, c->key.member);
-    if (relay_can_use(n, to) && (link_find(n, to->link)->cert_names == NULL) == (c->carrier->cert_names == NULL)) {
+    if (relay_can_use(to) && (link_find(n, to->link)->cert_names == NULL) == (c->carrier->cert_names == NULL)) {
         c->onward = channel_new(n, (struct channel_key){to->link, c->key.gateway, c->key.member}, c->number);
     }
     c->is_closed = c->onward == NULL;
@@ -394,7 +393,7 @@ bool relay_receive(struct node *n, struct node_peer *from, struct reader *r)
     key.member = reader_u32(r);
     uint64_t number = reader_u64(r), total = reader_u64(r), acknowledged = reader_u64(r);
     struct link *carrier = link_find(n, from->link);
-    if (!r->ok || type > RELAY_CLOSE || !relay_can_use(n, from) || !acknowledge(&carrier->relayed_out, acknowledged)) {
+    if (!r->ok || type > RELAY_CLOSE || !relay_can_use(from) || !acknowledge(&carrier->relayed_out, acknowledged)) {
         return false;
     }
     carrier->relayed_in.total = total;

@@ -24,7 +24,7 @@ struct relay *relay_new(void);
 void relay_free(struct relay *take_r);
 
 /* Returns true if `p`, which may be NULL, has a direct link that can be a carrier. */
-bool relay_can_use(const struct node *n, const struct node_peer *p);
+bool relay_can_use(const struct node_peer *p);
 
 /* Opens a link from this gateway to a member through `via`, which relay_can_use() must have accepted. Returns its ID,
  * or 0 if the previous one is still closing. */

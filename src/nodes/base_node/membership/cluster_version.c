@@ -86,10 +86,9 @@ void cluster_version_note_acl(struct node *n, uint64_t acl_version)
     }
     cluster_meta_mark_dirty(n);
     /* Tell the peers that users exist, so that even one that cannot reach the leader of group 0 learns that its access
-     * rules are out of date. Older releases are not told, because they would log out their clients until the users
-     * arrive. */
+     * rules are out of date. */
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_ACCESS_CONFIRM) {
+        if (peer_linked(&n->peers[i])) {
             cluster_version_send(n, &n->peers[i]);
         }
     }
@@ -97,9 +96,6 @@ void cluster_version_note_acl(struct node *n, uint64_t acl_version)
 
 void cluster_version_send(struct node *n, struct node_peer *p)
 {
-    if (n->opt.version_max == CLUSTER_VERSION_FIRST) {
-        return;
-    }
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, ADMIN_VERSION);
@@ -112,20 +108,15 @@ void cluster_version_send(struct node *n, struct node_peer *p)
     buf_put_u64(&op, n->opt.log_blocks);
     size_t types_at = op.len;
     node_types_encode(n, &op);
-    bool has_engine = n->opt.version_max >= FEATURE_DIGESTS;
-    if ((n->acl_version > 0 || has_engine) && op.len == types_at) {
+    if (op.len == types_at) {
         buf_put_u32(&op, layout_all_services());
     }
-    if (n->acl_version > 0 || has_engine) {
-        buf_put_u64(&op, n->acl_version);
-    }
-    if (has_engine) {
-        buf_put_u64(&op, n->opt.script_fingerprint);
-    }
+    buf_put_u64(&op, n->acl_version);
+    buf_put_u64(&op, n->opt.script_fingerprint);
     zones_encode_setting(n, &op);
     announced_address_encode(n, &op);
     processors_encode(n, &op);
-    admin_notify(n, p, 0, buf_slice(&op));
+    admin_send(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
 
@@ -166,7 +157,7 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     uint32_t configured_factor = reader_u32(r), factor = reader_u32(r);
     /* Newer programs may append further fields, so trailing bytes are not an error. */
     uint64_t factor_epoch = reader_u64(r), blocks_at_start = reader_u64(r);
-    if (!r->ok || peer_max < CLUSTER_VERSION_FIRST || cluster > peer_max) {
+    if (!r->ok || peer_max < CLUSTER_VERSION_FLOOR || cluster > peer_max) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
@@ -177,7 +168,7 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     zones_decode_setting(p, r);
     announced_address_decode(p, r);
     processors_decode(p, r);
-    if (peer_max >= FEATURE_DIGESTS && n->opt.version_max >= FEATURE_DIGESTS && engine != n->opt.script_fingerprint) {
+    if (engine != n->opt.script_fingerprint) {
         refuse_engine(n, p, engine, n->opt.script_fingerprint);
         return;
     }
@@ -216,13 +207,12 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     cluster_version_note_acl(n, acl_version);
 }
 
-const char *cluster_version_refusal(const struct node *n, const struct node_peer *p)
+uint32_t cluster_version_reported(slice_t arguments)
 {
-    if (p->version_max >= n->cluster_version) {
-        return NULL;
-    }
-    return "no valid version report has arrived from it: if it runs release 0.3, upgrade it; otherwise the next link "
-           "repeats the report";
+    struct reader r = reader_of(arguments);
+    uint32_t peer_max = reader_u32(&r), cluster = reader_u32(&r);
+    reader_pass(&r, 3 * sizeof(uint64_t) + 2 * sizeof(uint32_t)); /* Every release sends these further fields. */
+    return r.ok && cluster <= peer_max ? peer_max : 0;
 }
 
 /* Returns the name of the first member that is not linked or does not support `version`, or NULL if there is none.

@@ -35,8 +35,8 @@ void cluster_version_raise(struct node *n, uint32_t version);
 void cluster_version_halt(struct node *n, const char *why);
 
 /* Sends ADMIN_VERSION, which reports this node's supported and current cluster versions, its replication factor and its
- * NODE_TYPE, among other facts. It is the first message after HELLO, and is sent again when they change. A program that
- * supports only cluster version 1 does not send it. */
+ * NODE_TYPE, among other facts. It begins every link, and is sent again when they change. The peer must have a link,
+ * but need not be admitted yet. */
 void cluster_version_send(struct node *n, struct node_peer *p);
 
 /* Handles a peer's ADMIN_VERSION message. Closes the link if the peer's Lua engine would compute different results, and
@@ -54,9 +54,9 @@ bool cluster_version_propose(struct node *n, struct node_group *g, uint32_t vers
  * control. */
 void cluster_version_note_acl(struct node *n, uint64_t acl_version);
 
-/* Returns the reason to close the link to a peer that has not reported its version, or NULL if the cluster version
- * needs no report. The peer may run release 0.3, which sends none, or its report was lost, overtaken or malformed. */
-const char *cluster_version_refusal(const struct node *n, const struct node_peer *p);
+/* Returns the highest version that the sender of these arguments of ADMIN_VERSION supports, or 0 if they are malformed.
+ */
+uint32_t cluster_version_reported(slice_t arguments);
 
 /* Returns the highest version that all members support, or the current one while a member is not linked. */
 uint32_t cluster_version_supported(struct node *n);

@@ -1,7 +1,7 @@
 /* Chooses the keyspace layout of a new cluster, and lets an empty node learn that of an existing one.
  *
- * The layout is part of the cluster key in HELLO. The key of a sharded cluster is the one that older releases compute.
- * An empty node starts out sharded, so that it can link with such a release. It switches to single when all members
+ * The layout is part of the cluster key in HELLO. An empty node starts out sharded.
+ * It switches to single when all members
  * accept that for a new cluster, or when members of an existing cluster show it in their HELLO.
  *
  * Invariants:
@@ -91,7 +91,7 @@ const char *keyspace_layout_name(const struct node *n)
 
 bool keyspace_layout_differs(const struct node *n, const struct peer_hello *h)
 {
-    return (h->cluster_key ^ n->opt.cluster_key) == SINGLE_KEY_BITS && n->opt.version_max >= FEATURE_ENGINE;
+    return (h->cluster_key ^ n->opt.cluster_key) == SINGLE_KEY_BITS;
 }
 
 /* Returns true if enough members of an existing cluster have the other layout: one, or f+1 under PBFT. */
@@ -143,7 +143,7 @@ enum keyspace_offer keyspace_layout_offer(const struct node *n)
     if (n->keyspace_layout.single) {
         return OFFER_SINGLE;
     }
-    return n->opt.keyspace == KEYSPACE_UNSET && n->opt.version_max >= FEATURE_ENGINE ? OFFER_EITHER : OFFER_SHARDED;
+    return n->opt.keyspace == KEYSPACE_UNSET ? OFFER_EITHER : OFFER_SHARDED;
 }
 
 bool keyspace_layout_negotiate(struct node *n)

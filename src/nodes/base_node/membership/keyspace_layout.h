@@ -17,8 +17,7 @@ struct keyspace_layout {
     uint64_t meta_seq; /* The write of the cluster metadata that stores the last change of `single`. */
 };
 
-/* What an empty node would accept as the layout of a new cluster. The values are part of BOOTSTRAP_PROPOSE, in a field
- * that older releases set to 0. */
+/* What an empty node would accept as the layout of a new cluster. The values are part of BOOTSTRAP_PROPOSE. */
 enum keyspace_offer { OFFER_SHARDED = 0, OFFER_EITHER = 1, OFFER_SINGLE = 2 };
 
 /* What a peer has last reported about its layout, in HELLO or in a bootstrap proposal. */

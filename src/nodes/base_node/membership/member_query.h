@@ -3,7 +3,7 @@
  *
  * A query is a link of its own, which the driver dials as MEMBER_QUERY_QUESTION. Both ends authenticate as members do,
  * but by name, and neither becomes the other's peer. The member then sends ADMIN_MEMBERS. If that list corrects the
- * asking node's, the node stops with NODE_EXIT_RESTART and the message. Releases before 0.10.0 refuse a query. */
+ * asking node's, the node stops with NODE_EXIT_RESTART and the message. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_MEMBER_QUERY_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_MEMBER_QUERY_H
 

@@ -1,7 +1,7 @@
 /* Computes which nodes host each group, and moves a group there one server at a time.
  *
- * Each group's replica set is the balanced one that is closest to the recorded placement (placement_record.h). Before
- * FEATURE_ENGINE it comes from the hash ring over the members. The group's leader changes the configuration towards
+ * Each group's replica set is the balanced one that is closest to the recorded placement (placement_record.h).
+ * The group's leader changes the configuration towards
  * that set in steps: it adds a learner, waits until the learner has caught up, promotes it, and then removes the
  * surplus replicas (docs/internals/raft.md, "Membership"). */
 #include "nodes/base_node/membership/placement.h"
@@ -12,6 +12,7 @@
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/replica/successor.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/node_state.h"
 
 #include "communication/resp.h"
@@ -77,8 +78,7 @@ static void place_on_members(struct node *n, enum place_rule rule)
     free(t.rows);
 }
 
-/* Every release that supports KEYSPACE=single also balances its groups, so such a cluster is balanced from the start. A
- * sharded cluster may have members of older releases, so it uses the ring until it reaches FEATURE_ENGINE. */
+/* Returns the rule by which a new cluster places its groups. It is part of the bootstrap that all releases share. */
 static enum place_rule initial_rule(const struct node *n)
 {
     return n->keyspace_layout.single ? BALANCE_RING : BY_RING;
@@ -86,7 +86,7 @@ static enum place_rule initial_rule(const struct node *n)
 
 void placement_compute(struct node *n)
 {
-    enum place_rule rule = n->cluster_version >= FEATURE_ENGINE ? BALANCE_RING : initial_rule(n);
+    enum place_rule rule = floor_is_reached(n) ? BALANCE_RING : initial_rule(n);
     place_on_members(n, n->placement.version != 0 ? BALANCE_RECORD : rule);
 }
 
@@ -301,7 +301,7 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
         }
         bool voter = next.members[i].voter;
         /* One of two voters must learn that it no longer votes (docs/internals/raft.md, "Two voters"). */
-        if (voter && config_voters(&next) == 2 && cluster_version_of(n, g) >= FEATURE_TWO_VOTER_RECOVERY) {
+        if (voter && config_voters(&next) == 2) {
             next.members[i].voter = false;
             replicas_change(n, g, &next, "making a learner of", id);
             return;

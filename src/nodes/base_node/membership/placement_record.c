@@ -7,6 +7,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/node_state.h"
 #include "utils/alloc.h"
 
@@ -98,7 +99,7 @@ static uint32_t placed_node(const struct node *n, uint32_t group, uint32_t posit
 
 bool placement_record_is_outdated(const struct node *n)
 {
-    if (n->cluster_version < FEATURE_ENGINE) {
+    if (!floor_is_reached(n)) {
         return false;
     }
     const struct replica_table *t = &n->placement.table;

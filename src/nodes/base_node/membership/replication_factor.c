@@ -50,8 +50,7 @@ void replication_factor_duty(struct node *n)
         agreed =
             id == n->opt.self || (p != NULL && peer_linked(p) && p->configured_factor == n->opt.replication_factor);
     }
-    if (agreed && n->opt.version_max > CLUSTER_VERSION_FIRST && node_is_member(n, n->opt.self) &&
-        !n->bootstrap.waiting) {
+    if (agreed && node_is_member(n, n->opt.self) && !n->bootstrap.waiting) {
         adopt_factor(n, n->opt.replication_factor, n->replication.epoch + 1);
     }
 }

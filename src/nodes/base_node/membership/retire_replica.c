@@ -23,6 +23,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "utils/mutant.h"
@@ -144,8 +145,7 @@ void retire_duty(struct node *n, struct node_group *g)
         g->retirement.dropped = false;
         snapshot_trim(n);
     }
-    if (!g->hosted || g->leads || config_find(&g->placement, n->opt.self) >= 0 ||
-        n->cluster_version == CLUSTER_VERSION_FIRST) {
+    if (!g->hosted || g->leads || config_find(&g->placement, n->opt.self) >= 0 || !floor_is_reached(n)) {
         return;
     }
     struct consensus_status st;

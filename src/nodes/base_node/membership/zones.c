@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/node_state.h"
 #include "utils/config.h"
 
@@ -23,9 +24,7 @@ static void read_zone(struct reader *r, char out[static NODE_ZONE_BYTES])
 
 void zones_encode_setting(const struct node *n, struct buf *op)
 {
-    if (n->opt.version_max >= FEATURE_ZONES) {
-        buf_put_bytes(op, slice_str(n->opt.zone));
-    }
+    buf_put_bytes(op, slice_str(n->opt.zone));
 }
 
 void zones_decode_setting(struct node_peer *p, struct reader *r)
@@ -119,7 +118,7 @@ static void announce_zone(struct node *n)
 void zones_duty(struct node *n)
 {
     const struct node_group *g = &n->groups[0];
-    if (n->cluster_version < FEATURE_ZONES || n->placement.version == 0) {
+    if (!floor_is_reached(n) || n->placement.version == 0) {
         return;
     }
     announce_zone(n);

@@ -1,7 +1,7 @@
 /* Tracks each member's NODE_ZONE, the failure domain that it shares with other nodes.
  *
  * As with NODE_TYPE, a node's setting is only a request. The placement uses the zone in the member list, which entries
- * of group 0 change from FEATURE_ZONES on, so that all leaders compute the same placement. */
+ * of group 0 change, so that all leaders compute the same placement. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_ZONES_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_ZONES_H
 

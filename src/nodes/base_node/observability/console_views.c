@@ -48,9 +48,9 @@ bool views_reports_group(const struct node *n, const struct node_group *g)
     return group_is_primary(g) && g->ready;
 }
 
-static bool supports_views(const struct node_peer *p)
+static bool is_asked(const struct node_peer *p)
 {
-    return p->member.id != 0 && peer_linked(p) && p->version_max >= FEATURE_VIEWS;
+    return p->member.id != 0 && peer_linked(p);
 }
 
 /* Returns the number of a view in view_at. */
@@ -99,8 +99,7 @@ static void check_term(void *arg, slice_t reported)
 {
     struct term_check *check = arg;
     uint64_t group = json_number_of(reported, "group"), term = json_number_of(reported, "term");
-    /* Programs before cluster version 9 send no term. */
-    check->is_outdated |= group < check->n->opt.groups && term != 0 && term < check->n->groups[group].term;
+    check->is_outdated |= group < check->n->opt.groups && term < check->n->groups[group].term;
 }
 
 /* Returns true if a part of a joined view covers a group in an earlier term than this node knows. Its figures may be
@@ -114,14 +113,6 @@ static bool is_outdated(const struct node *n, const struct view *v, slice_t part
     return check.is_outdated;
 }
 
-/* Returns true if the group's leader has sent a part, but runs a program too old to list the groups that it covers. */
-static bool is_reported_by_older_program(struct node *n, const struct view *v, const struct node_group *g)
-{
-    node_id_t leader = group_reachable_leader(n, g);
-    const struct node_peer *p = leader != 0 && leader != n->opt.self ? node_peer_of(n, leader) : NULL;
-    return p != NULL && p->version_max < FEATURE_ENGINE && views_part_of(n, v, leader).len > 0;
-}
-
 static void put_unseen(struct json_merge *all, uint32_t unseen)
 {
     struct buf b = {0};
@@ -130,12 +121,12 @@ static void put_unseen(struct json_merge *all, uint32_t unseen)
     buf_fini(&b);
 }
 
-void views_put_unreported(struct node *n, const struct view *v, struct json_merge *all, uint8_t service)
+void views_put_unreported(struct node *n, struct json_merge *all, uint8_t service)
 {
     struct group_span span = node_groups_of(n, service);
     uint32_t unseen = 0;
     for (uint32_t i = span.first; i < span.first + span.count; i++) {
-        unseen += !json_merge_has(all, "reported", "group", i) && !is_reported_by_older_program(n, v, &n->groups[i]);
+        unseen += !json_merge_has(all, "reported", "group", i);
     }
     put_unseen(all, unseen);
 }
@@ -219,7 +210,7 @@ static void join_complete(struct node *n)
         const struct view *needs = view_at(i)->needs;
         bool complete = (w->pending & 1u << i) != 0 && (needs == NULL || (w->pending & 1u << index_of(needs)) == 0);
         for (uint32_t at = 0; complete && at < n->n_peers; at++) {
-            bool expected = supports_views(&n->peers[at]) && (views_from_peers(n, w->pending) & 1u << i) != 0;
+            bool expected = is_asked(&n->peers[at]) && (views_from_peers(n, w->pending) & 1u << i) != 0;
             complete = !expected || w->parts[at * VIEWS_MAX + i].at_ms >= w->requested_ms ||
                        n->now_ms - w->requested_ms >= WAIT_MS;
         }
@@ -253,7 +244,7 @@ static void request_parts(struct node *n)
     w->next_ms = n->now_ms + ROUND_MS;
     w->pending = w->watched & ~VIEW_PROTOCOL_BIT;
     for (uint32_t i = 0; i < n->n_peers && names.len > 0; i++) {
-        if (supports_views(&n->peers[i])) {
+        if (is_asked(&n->peers[i])) {
             struct peer_msg m = {.kind = PEER_WATCH, .u.watch.views = buf_slice(&names)};
             links_send(n, &n->peers[i], &m);
         }

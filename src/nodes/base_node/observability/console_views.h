@@ -122,6 +122,6 @@ slice_t views_part_of(struct node *n, const struct view *v, node_id_t member);
 
 /* Adds the field "unseen" to the merged view `v`. It counts the service's groups that no part covers, because they have
  * no leader or their leader did not answer. */
-void views_put_unreported(struct node *n, const struct view *v, struct json_merge *all, uint8_t service);
+void views_put_unreported(struct node *n, struct json_merge *all, uint8_t service);
 
 #endif

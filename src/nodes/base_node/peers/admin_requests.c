@@ -17,50 +17,37 @@
 #include "communication/resp.h"
 #include "nodes/service_calls.h"
 
+void admin_send(struct node *n, struct node_peer *to, uint32_t group, slice_t op)
+{
+    struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .group = group, .payload = op}};
+    links_send(n, to, &m);
+}
+
 bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op)
 {
-    static const uint8_t FIRST_VERSION[UINT8_MAX + 1] = {
-        [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,
-        [ADMIN_DIGESTS] = FEATURE_DIGESTS,
-        [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,
-        [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
-        [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,
-        [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
-        [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,
-        [ADMIN_FLOW] = FEATURE_RELAY,
-        [ADMIN_RELAY] = FEATURE_RELAY,
-        [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
-        [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS,
-        [ADMIN_ARCHIVE_HOLD] = FEATURE_ARCHIVE,
-        [ADMIN_ARCHIVES] = FEATURE_ARCHIVE_REGISTRY,
-        [ADMIN_SWITCH] = FEATURE_SWITCH,
-        [ADMIN_LEVELS] = FEATURE_TENANTS,
-        [ADMIN_ROOM] = FEATURE_LEADER_ROOM,
-    };
     uint8_t code = op.ptr[1];
     bool may_send = !n->opt.is_gateway || code == ADMIN_GATEWAY_REPORT || code == ADMIN_CLOCK_REQUEST ||
                     code == ADMIN_FLOW || code == ADMIN_RELAY || code == ADMIN_CLIENT_PAUSE ||
                     code == ADMIN_GATEWAY_METRICS || code == ADMIN_ROOM;
-    if (!may_send || to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[code]) {
+    if (!may_send || to == NULL || !peer_linked(to) || (code == ADMIN_ROOM && to->version_max < FEATURE_LEADER_ROOM)) {
         return false;
     }
-    struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .group = group, .payload = op}};
-    links_send(n, to, &m);
+    admin_send(n, to, group, op);
     return true;
 }
 
 bool admin_for_any_node(slice_t op)
 {
-    if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE ||
-                       op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL ||
-                       op.ptr[1] == ADMIN_ARCHIVE_HOLD || op.ptr[1] == ADMIN_ARCHIVES || op.ptr[1] == ADMIN_FLOW ||
-                       op.ptr[1] == ADMIN_RELAY || op.ptr[1] == ADMIN_LEVELS || op.ptr[1] == ADMIN_ROOM)) {
+    if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_BACKUP_DONE || op.ptr[1] == ADMIN_CONDITION ||
+                       op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL || op.ptr[1] == ADMIN_ARCHIVE_HOLD ||
+                       op.ptr[1] == ADMIN_ARCHIVES || op.ptr[1] == ADMIN_FLOW || op.ptr[1] == ADMIN_RELAY ||
+                       op.ptr[1] == ADMIN_LEVELS || op.ptr[1] == ADMIN_ROOM)) {
         return true;
     }
-    return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
-                          op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY ||
-                          op.ptr[1] == ADMIN_CLIENT_PAUSE || op.ptr[1] == ADMIN_LINKS ||
-                          op.ptr[1] == ADMIN_REPLACED_DISK || op.ptr[1] == ADMIN_SWITCH);
+    return op.len > 1 &&
+           (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_VERSION ||
+            op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY || op.ptr[1] == ADMIN_CLIENT_PAUSE ||
+            op.ptr[1] == ADMIN_LINKS || op.ptr[1] == ADMIN_REPLACED_DISK || op.ptr[1] == ADMIN_SWITCH);
 }
 
 /* Handles a request that only informs this node. Returns false if it is of another kind. `from` may be NULL. */
@@ -74,12 +61,10 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
         }
     } else if (code == ADMIN_ROOM && from != NULL) {
         backoff_receive(n, from, r);
-    } else if (code == ADMIN_PAUSES) {
-        costly_on_peer_pause(n);
     } else if (code == ADMIN_BACKUP_DONE) {
         backup_notice_receive(n);
     } else if (code == ADMIN_ARCHIVE_HOLD && from != NULL) {
-        archive_on_hold(n, r, from->version_max < FEATURE_ARCHIVE_REGISTRY);
+        archive_on_hold(n, r, false);
     } else if (code == ADMIN_ARCHIVES && from != NULL) {
         archive_registry_merge(n, r);
     } else if (code == ADMIN_CONDITION && from != NULL) {
@@ -116,10 +101,6 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         if (r.ok && node == from) {
             rejoin_asked(n, g, node);
         }
-        resp_simple(reply, "OK");
-    } else if (code == ADMIN_FRESH) {
-        /* Programs of cluster version 1 send this to bootstrap each group separately. It is ignored, because
-         * bootstrap.c bootstraps the cluster as a whole. */
         resp_simple(reply, "OK");
     } else if (code == ADMIN_BOOTSTRAP) {
         struct node_peer *p = node_peer_of(n, from);

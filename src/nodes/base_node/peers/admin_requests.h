@@ -11,12 +11,12 @@ struct node;
 struct node_group;
 struct node_peer;
 
-/* An admin request consists of the byte SERVICE_ADMIN, one of these codes, and the code's arguments. */
+/* An admin request consists of the byte SERVICE_ADMIN, one of these codes, and the code's arguments. The codes 4 and
+ * 21 are retired. */
 enum {
     ADMIN_REJOIN = 1,
     ADMIN_TRANSFER = 2,
     ADMIN_MEMBERS = 3,
-    ADMIN_FRESH = 4,
     ADMIN_DAMAGED = 5,
     ADMIN_VERSION = 6,
     ADMIN_UPGRADE = 7,
@@ -27,7 +27,7 @@ enum {
     ADMIN_OLD_COPY = 10,
     ADMIN_CREATION_SETTINGS = 11
 };
-enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly_entries.h */ };
+enum { ADMIN_DIGESTS = 20 /* divergence.h */ };
 enum { ADMIN_BACKUP_DONE = 30 /* backup_notice.h */, ADMIN_CONDITION = 35 /* peer_condition.h */ };
 enum { ADMIN_ARCHIVE_HOLD = 31 /* archive_source.h */, ADMIN_ARCHIVES = 32 /* archive_registry.h */ };
 enum { ADMIN_LEVELS = 36 /* recorded_levels.h */ };
@@ -43,6 +43,9 @@ enum { ADMIN_USAGE = 70 /* cluster_usage.h */, ADMIN_KILLED_USERS = 71 /* doors/
 /* Sends a request whose reply nobody awaits. Returns false, having sent nothing, if `to` is NULL, is not linked, or
  * runs a release that must not receive the request, or if this node is a gateway and the request is one of members. */
 bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op);
+
+/* Sends such a request on the peer's link, even if the peer is not admitted yet (version_exchange.h). */
+void admin_send(struct node *n, struct node_peer *to, uint32_t group, slice_t op);
 
 /* Returns true if any node may execute this request, and false if only the group's leader may. */
 bool admin_for_any_node(slice_t op);

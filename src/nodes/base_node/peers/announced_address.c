@@ -29,9 +29,7 @@ static void put_settings(const struct address_settings *s, struct buf *out)
 
 void announced_address_encode(const struct node *n, struct buf *op)
 {
-    if (n->opt.version_max >= FEATURE_REDIS_7_4) {
-        put_settings(&n->opt.addresses, op);
-    }
+    put_settings(&n->opt.addresses, op);
 }
 
 static uint16_t read_port(struct reader *r)

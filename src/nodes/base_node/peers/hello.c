@@ -1,9 +1,8 @@
 /* Builds and checks HELLO, the first message in each direction of a link, which identifies and authenticates its sender
  * (docs/internals/wire.md, "Links and HELLO").
  *
- * The format of HELLO cannot change, because programs of cluster version 1 refuse any other. A node therefore signals
- * support for frame MACs and signatures by choosing an even nonce. The authenticators cover both nonces, so an attacker
- * between two nodes cannot make either believe that the other is older. */
+ * A node that has keys or a secret chooses an even nonce, and any other an odd one. The authenticators cover both
+ * nonces, so an attacker between two nodes cannot change that. */
 #include "nodes/base_node/peers/hello.h"
 
 #include "nodes/base_node/gateways/gateway_search.h"
@@ -19,6 +18,7 @@
 
 static const char NO_KEYS[] = "it has no PEER_KEYS: give every node its key";
 static const char NO_SECRET[] = "it has no PEER_SECRET: set the same one on every node";
+const char HELLO_LACKS_FRAME_MACS[] = "its release cannot authenticate its frames: upgrade it";
 
 /* A gateway's link has its own secret and no keys, so neither credential authenticates the other kind of node. */
 static slice_t secret_of(const struct node *n, const struct link *l, bool old)
@@ -64,20 +64,17 @@ uint64_t hello_nonce(struct node *n, const struct link *l)
 
 /* Chooses between PEER_SECRET and PEER_SECRET_OLD while the secret is being rotated. A node that has both uses the one
  * that the peer has. The peer's MAC shows which that is. If the peer has not sent a MAC yet, its nonce contains a hint
- * derived from its secret. Older releases give no hint, so the choice is then random and a later connection may try the
- * other secret. */
+ * derived from its secret. */
 static void choose_secret(struct node *n, struct link *l, const struct peer_hello *theirs)
 {
-    slice_t current = secret_of(n, l, false), old = secret_of(n, l, true);
-    if (old.len == 0) {
+    slice_t current = secret_of(n, l, false);
+    if (secret_of(n, l, true).len == 0) {
         return;
     }
     if (peer_hello_mac(theirs).len > 0) {
         l->uses_old_secret = !peer_mac_valid(current, theirs, l->nonce);
-    } else if (peer_nonce_hint(current, theirs->nonce) == theirs->nonce) {
-        l->uses_old_secret = false;
     } else {
-        l->uses_old_secret = peer_nonce_hint(old, theirs->nonce) == theirs->nonce || prng_u64(&n->prng) % 2 == 0;
+        l->uses_old_secret = peer_nonce_hint(current, theirs->nonce) != theirs->nonce;
     }
 }
 
@@ -266,9 +263,10 @@ static const char *authenticate_by_secret(struct node *n, struct link *l, const 
     if (!peer_mac_valid(secret, h, l->nonce)) {
         return "its PEER_SECRET differs";
     }
-    if (supports_mac(h->nonce)) {
-        macs_begin(n, l, h, secret);
+    if (!supports_mac(h->nonce)) {
+        return HELLO_LACKS_FRAME_MACS;
     }
+    macs_begin(n, l, h, secret);
     return NULL;
 }
 

@@ -9,6 +9,9 @@ struct node;
 struct link;
 struct node_peer;
 
+/* The refusal that hello_authenticate() returns for a peer that has the secret, but whose release has no frame MACs. */
+extern const char HELLO_LACKS_FRAME_MACS[];
+
 /* Returns this node's nonce for a new link. The peer's authenticator must cover it. */
 uint64_t hello_nonce(struct node *n, const struct link *l);
 
@@ -39,8 +42,8 @@ bool hello_offers_mac(const struct peer_hello *h);
  * is found by name, because the two ends may number the members differently. */
 struct node_peer *hello_sender(struct node *n, const struct link *l, const struct peer_hello *h);
 
-/* Verifies the authenticator in the peer's HELLO. On success, returns NULL and enables frame MACs on the link if the
- * peer supports them. On failure, returns a message and stores the refusal counter to increment in *reason. */
+/* Verifies the authenticator in the peer's HELLO. On success, returns NULL and enables frame MACs on the link. On
+ * failure, returns a message and stores the refusal counter to increment in *reason. */
 const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *reason);
 
 /* Returns the reason for refusing a peer that sends other messages in place of its authenticated HELLO. */

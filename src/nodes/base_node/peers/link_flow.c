@@ -23,9 +23,10 @@ enum {
 /* ADMIN_FLOW has a u8 of this type and a u64. In a mark and its echo, that is the sender's link_flow.paced. */
 enum flow_type { FLOW_MARK, FLOW_LATE_MARK, FLOW_ECHO, FLOW_PING, FLOW_PONG };
 
+/* The version is 0 on the link on which a gateway only asks for the cluster's description. */
 static bool has_flow_control(const struct node *n, const struct node_peer *p)
 {
-    return p->version_max >= FEATURE_RELAY && n->opt.version_max >= FEATURE_RELAY && !consensus_is_bft(n->opt.protocol);
+    return p->version_max != 0 && !consensus_is_bft(n->opt.protocol);
 }
 
 static void send_message(struct node *n, struct node_peer *to, enum flow_type type, uint64_t position)

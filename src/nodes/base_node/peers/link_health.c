@@ -30,7 +30,6 @@ enum link_fault {
     FAULT_DOWN = 1,
     FAULT_UNRELIABLE = 2,
     FAULT_RESTARTS = 4,
-    /* Older releases ignore the following bits. */
     FAULT_RELAYED = 8,  /* The named peer finds its link to the report's receiver unreliable. */
     FAULT_SUSPECT = 16, /* The link has stalled or broken within SUSPECT_MS. */
 };
@@ -93,7 +92,7 @@ static bool is_working(const struct node *n, const struct node_peer *p)
 {
     const struct peer_link_health *h = &p->health;
     bool carries_data = p->heard_ms > h->disruptions.last_ms + n->opt.election_ms_max && !has_stalled(n, &h->gaps, 0);
-    return peer_linked(p) && (!h->broke || carries_data || n->cluster_version < FEATURE_FAULT_REPORTS);
+    return peer_linked(p) && (!h->broke || carries_data);
 }
 
 static bool is_suspect(const struct node *n, const struct node_peer *p)
@@ -194,11 +193,8 @@ static void make_report(const struct node *n, const struct node_peer *receiver, 
     }
 }
 
-bool link_health_send(struct node *n, struct node_peer *p)
+void link_health_send(struct node *n, struct node_peer *p)
 {
-    if (n->opt.version_max < FEATURE_FAULT_REPORTS) {
-        return false;
-    }
     struct link_report report;
     struct buf op = {0};
     make_report(n, p, &report);
@@ -212,12 +208,10 @@ bool link_health_send(struct node *n, struct node_peer *p)
         buf_put_u32(&op, report.peers[i]);
         buf_put_u8(&op, report.faults[i]);
     }
-    bool sent = admin_notify(n, p, 0, buf_slice(&op));
-    if (sent) {
+    if (admin_notify(n, p, 0, buf_slice(&op))) {
         p->health.gaps.send_gap_ms = 0;
     }
     buf_fini(&op);
-    return sent;
 }
 
 /* --- Ranking */
@@ -451,13 +445,11 @@ static bool should_step_down(struct node *n, const struct node_group *g)
     }
     struct consensus_peer_status replicas[CONSENSUS_MEMBERS_MAX];
     uint32_t count = consensus_peers(g->consensus, replicas, CONSENSUS_MEMBERS_MAX), voters = 1, better = 0;
-    /* An older release does not report its bad links, so its rank may be too high. */
-    bool all_report = cluster_version_of(n, g) >= FEATURE_FAULT_REPORTS;
     for (const struct consensus_peer_status *r = replicas; r < replicas + count; r++) {
         const struct node_peer *p = node_peer_of(n, r->id);
         voters += r->voter;
         better += r->voter && !r->amnesiac && p != NULL && p->health.outranks_ms != 0 &&
-                  (all_report || p->health.report_ms != 0) && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
+                  !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
     }
     struct consensus_status status;
     consensus_status(g->consensus, &status);

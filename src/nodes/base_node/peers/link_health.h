@@ -74,8 +74,8 @@ void link_health_on_data(const struct node *n, struct node_peer *p);
 /* Records that a frame leaves for the peer. */
 void link_health_on_send(const struct node *n, struct node_peer *p);
 
-/* Sends ADMIN_LINKS, this node's report. Returns false if the peer's release would not understand it. */
-bool link_health_send(struct node *n, struct node_peer *p);
+/* Sends ADMIN_LINKS, this node's report. Does nothing unless the peer is linked. */
+void link_health_send(struct node *n, struct node_peer *p);
 
 /* Handles ADMIN_LINKS. A malformed report is counted and ignored. */
 void link_health_receive(struct node *n, struct node_peer *p, struct reader *r);

@@ -42,7 +42,7 @@ static const struct peer_msg *assign_number(struct node_peer *p, const struct pe
 void links_send(struct node *n, struct node_peer *p, const struct peer_msg *m)
 {
     struct peer_msg copy;
-    syn_assert(peer_linked(p));
+    syn_assert(p->link != 0);
     if (!p->frame_open) {
         buf_clear(&p->out);
         frame_begin(&p->frame, &p->out);
@@ -70,7 +70,7 @@ static void flush_peer(struct node *n, struct node_peer *p)
 {
     frame_end(&p->frame);
     p->frame_open = false;
-    if (p->out.len == 0 || !peer_linked(p)) {
+    if (p->out.len == 0 || p->link == 0) {
         return;
     }
     link_health_on_send(n, p);
@@ -118,7 +118,7 @@ void links_detach(struct node_peer *p)
 {
     p->link = 0;
     p->macs = NULL;
-    p->hello_seen = false;
+    p->is_admitted = false;
     p->frame_open = false;
     buf_clear(&p->out);
 }

@@ -32,15 +32,6 @@ static const struct master_report *report_of(struct node *n, node_id_t id)
     return p != NULL && peer_linked(p) && p->master.has_received ? &p->master.received : NULL;
 }
 
-/* Returns true for a linked peer whose release sends no reports. It counts towards a quorum, and is chosen last. A peer
- * has CLUSTER_VERSION_FIRST from its HELLO until it states its version, so that value says nothing of its release. */
-static bool abstains(struct node *n, node_id_t id)
-{
-    const struct node_peer *p = node_peer_of(n, id);
-    return node_is_member(n, id) && p != NULL && peer_linked(p) && p->version_max > CLUSTER_VERSION_FIRST &&
-           !peer_reports_conditions(p) && n->cluster_version < CONDITION_FIRST_VERSION;
-}
-
 enum availability master_choice_availability(struct node *n, node_id_t id)
 {
     const struct master_report *report = report_of(n, id);
@@ -51,7 +42,7 @@ bool master_choice_is_current(struct node *n)
 {
     uint32_t heard = 0;
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        heard += report_of(n, n->opt.members[i].id) != NULL || abstains(n, n->opt.members[i].id);
+        heard += report_of(n, n->opt.members[i].id) != NULL;
     }
     return heard >= members_quorum(n);
 }
@@ -164,9 +155,8 @@ static bool has_failed(struct node *n, const struct master_report *own)
     uint32_t votes = 0;
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct master_report *report = report_of(n, n->opt.members[i].id);
-        votes += report == NULL
-                     ? abstains(n, n->opt.members[i].id)
-                     : report == own || (same_choice(report, own) ? report->suspects : is_newer(report, own));
+        votes +=
+            report != NULL && (report == own || (same_choice(report, own) ? report->suspects : is_newer(report, own)));
     }
     return own->master == n->opt.self || votes >= members_quorum(n);
 }
@@ -177,7 +167,6 @@ static void revise(struct node *n, struct master_report *own)
     if ((own->master == 0 || has_failed(n, own)) && master_choice_is_current(n)) {
         node_id_t first = own->master != 0 ? own->master : group_leader_hint(n, database_0_group(n));
         node_id_t next = next_in_line(n, first, is_up);
-        next = next != 0 ? next : next_in_line(n, first, abstains);
         if (next != 0 && next != own->master) {
             own->epoch++;
             own->master = next;
@@ -189,7 +178,7 @@ static void revise(struct node *n, struct master_report *own)
 node_id_t master_choice_confirmed(struct node *n)
 {
     const struct master_report *own = &n->master_choice.own;
-    return master_choice_is_current(n) && (!has_failed(n, own) || abstains(n, own->master)) ? own->master : 0;
+    return master_choice_is_current(n) && !has_failed(n, own) ? own->master : 0;
 }
 
 /* --- Messages */

@@ -37,7 +37,6 @@ void peer_condition_receive(struct node *n, struct node_peer *p, struct reader *
         p->health.full_until_ms = n->now_ms + ROOM_STABLE_MS;
     }
     p->conditions = conditions;
-    p->conditions |= p->conditions & CONDITION_DISK_FULL ? CONDITION_UNFIT_TO_LEAD : 0; /* Release 0.7 omits that. */
     p->conditions_until_ms = n->now_ms + VALID_MS;
 }
 
@@ -46,11 +45,6 @@ void peer_condition_on_busy(const struct node *n, struct node_peer *p)
     if (n->now_ms < p->conditions_until_ms) {
         p->conditions_until_ms = n->now_ms + VALID_MS;
     }
-}
-
-bool peer_reports_conditions(const struct node_peer *p)
-{
-    return p->version_max >= CONDITION_FIRST_VERSION;
 }
 
 bool peer_has_condition(const struct node *n, const struct node_peer *p, enum peer_condition condition)

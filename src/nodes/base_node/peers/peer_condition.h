@@ -1,5 +1,5 @@
 /* Tells the peers of temporary conditions of this node that their decisions depend on. A node repeats its notice while
- * any condition holds, and a notice that is not repeated expires. Releases before cluster version 9 send none.
+ * any condition holds, and a notice that is not repeated expires.
  *
  * A notice only affects where leaderships and clients go, how long a shutdown takes, and whether writes are refused for
  * lack of space. No guarantee depends on it. */
@@ -11,9 +11,6 @@
 struct node;
 struct node_peer;
 
-/* The lowest newest cluster version of a release that sends and understands notices. */
-enum { CONDITION_FIRST_VERSION = 9 };
-
 /* These bits are sent to peers. */
 enum peer_condition {
     CONDITION_UNFIT_TO_LEAD = 1, /* It is leaving or starved, or its disk is suspect (disk_health.h). */
@@ -21,7 +18,7 @@ enum peer_condition {
     CONDITION_OWES_REPLIES = 4,  /* It is shutting down, and needs a quorum to answer its last commands. */
     CONDITION_DISK_STALLED = 8,
     CONDITION_LOG_ENDS = 16, /* Its disk is full, and its last log segment is nearly used up. */
-    CONDITION_LEAVING = 32,  /* It is shutting down, or was removed from the cluster. Release 0.8 ignores this bit. */
+    CONDITION_LEAVING = 32,  /* It is shutting down, or was removed from the cluster. */
 };
 
 /* Call several times a second, and when a shutdown makes progress: sends the notice if it has changed or is due. */
@@ -32,9 +29,6 @@ void peer_condition_receive(struct node *n, struct node_peer *p, struct reader *
 
 /* Keeps the notice of a busy peer valid, because that peer cannot repeat it. */
 void peer_condition_on_busy(const struct node *n, struct node_peer *p);
-
-/* Returns true if the peer's release sends notices, so that their absence means something. */
-bool peer_reports_conditions(const struct node_peer *p);
 
 /* Returns true if the peer is linked, and has recently reported the condition. `p` may be NULL. */
 bool peer_has_condition(const struct node *n, const struct node_peer *p, enum peer_condition condition);

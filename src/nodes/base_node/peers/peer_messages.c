@@ -58,8 +58,6 @@ void peer_receive_trusted(struct node *n, struct node_peer *p, const struct peer
     case PEER_FORWARD_REPLY:
         route_on_forward_reply(n, p, &m->u.forward_reply);
         break;
-    case PEER_PROBE:
-        break; /* Older releases search for deadlocks with it. */
     case PEER_PLACEMENT:
         members_on_placement(n, &m->u.placement);
         break;
@@ -123,7 +121,6 @@ void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct pe
             metrics_refused(&n->metrics, REFUSED_ANSWER);
         }
         break;
-    case PEER_PROBE:
     case PEER_PLACEMENT:
         break;
     default:

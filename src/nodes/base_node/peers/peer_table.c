@@ -51,7 +51,7 @@ bool links_is_silent(const struct node *n, const struct node_peer *p)
 {
     enum { SILENT_ELECTIONS = 3, RELAYED_GRACE_MS = 30000 };
     /* A relayed link closes when either of its carriers is silent. Its own keepalives may wait behind their traffic. */
-    uint64_t grace_ms = link_is_relayed(p->link) ? RELAYED_GRACE_MS : costly_grace_ms(n);
+    uint64_t grace_ms = link_is_relayed(p->link) ? RELAYED_GRACE_MS : 0;
     return n->read_ms > p->heard_ms + grace_ms + SILENT_ELECTIONS * (uint64_t)n->opt.election_ms_max;
 }
 

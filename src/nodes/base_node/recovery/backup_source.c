@@ -167,7 +167,7 @@ node_id_t backup_read_source(const struct node *n, slice_t query)
     uint64_t source = reader_u64(&r);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
-        if (p->origin == source && peer_linked(p) && p->version_max >= FEATURE_SNAPSHOT_HOLD) {
+        if (p->origin == source && peer_linked(p)) {
             return p->member.id;
         }
     }

@@ -41,7 +41,7 @@ void old_copy_remember_disk(const struct node *n, struct node_peer *p, const str
 
 void old_copy_send_blocks(struct node *n, struct node_peer *p)
 {
-    if (p->version_max > CLUSTER_VERSION_FIRST && p->log_blocks_sent != n->log_blocks && peer_linked(p)) {
+    if (p->log_blocks_sent != n->log_blocks && peer_linked(p)) {
         struct peer_msg m = {.kind = PEER_BLOCKS, .u.blocks.durable = n->log_blocks};
         links_send(n, p, &m);
         p->log_blocks_sent = n->log_blocks;

@@ -47,21 +47,14 @@ static bool names_other_disk(const struct node_group *g, node_id_t id, uint64_t 
     return at >= 0 && config->members[at].disk != 0 && config->members[at].disk != disk;
 }
 
-static bool check_against_config(struct node *n, struct node_group *g, struct node_peer *p,
+static void check_against_config(struct node *n, struct node_group *g, struct node_peer *p,
                                  const struct consensus_msg_facts *facts)
 {
-    bool campaigns = facts->vote == p->member.id;
-    if (!(campaigns || facts->grants_pre_vote) || !names_other_disk(g, p->member.id, p->uuid)) {
-        return true;
+    /* A candidate checks its own disk, because it may be this replica's configuration that is out of date. */
+    if (facts->vote != p->member.id && facts->grants_pre_vote && names_other_disk(g, p->member.id, p->uuid)) {
+        send_notice(n, g, p);
+        rejoin_asked(n, g, p->member.id); /* One of two voters may then be elected without it. */
     }
-    if (campaigns) {
-        /* It may be this replica's configuration that is out of date, so the candidate's own decides. An older release
-         * does not check that. */
-        return p->version_max >= FEATURE_FAULT_REPORTS;
-    }
-    send_notice(n, g, p);
-    rejoin_asked(n, g, p->member.id); /* One of two voters may then be elected without it. */
-    return true;
 }
 
 void replaced_disk_check_own(struct node *n, struct node_group *g)
@@ -128,8 +121,11 @@ static bool notice_is_credible(const struct node *n)
 bool replaced_disk_admits(struct node *n, struct node_group *g, struct node_peer *p,
                           const struct consensus_msg_facts *facts)
 {
-    return consensus_is_bft(n->opt.protocol) ? check_against_last_voter(n, g, p, facts)
-                                             : check_against_config(n, g, p, facts);
+    if (consensus_is_bft(n->opt.protocol)) {
+        return check_against_last_voter(n, g, p, facts);
+    }
+    check_against_config(n, g, p, facts);
+    return true;
 }
 
 void replaced_disk_on_notice(struct node *n, struct node_group *g, struct node_peer *p)

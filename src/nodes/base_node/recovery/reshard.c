@@ -51,8 +51,6 @@ bool reshard_settings(const struct node_options *old, uint32_t shards, struct bu
     } else if (layout.n_classes > 0) {
         buf_append_str(error, "this cluster cannot be resharded, because NODE_TYPE has fixed the groups of each "
                               "service: leave out --shards, or copy the keys to a new cluster with `synaxis import`");
-    } else if (old->version_max != 0 && old->version_max < FEATURE_RESHARDING) {
-        buf_printf(error, "--shards needs cluster version %d: raise this node's limit", FEATURE_RESHARDING);
     } else if (shards > most) {
         buf_printf(error, "--shards can be at most %u here, because a cluster has at most %d groups", most,
                    NODE_GROUPS_MAX);

@@ -227,7 +227,7 @@ void switch_duty(struct node *n)
         announce(n);
     }
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
-        if (group_leads(g) && g->ready && cluster_version_of(n, g) >= FEATURE_SWITCH) {
+        if (group_leads(g) && g->ready) {
             lead(n, g);
         }
     }

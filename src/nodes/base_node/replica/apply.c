@@ -85,7 +85,7 @@ static void apply_operation(struct node *n, struct node_group *g, const struct e
     }
     op->index = e->index;
     op->term = e->term;
-    time = group_clock_advance(n, g, op, time);
+    time = group_clock_advance(g, op, time);
     g->applied_at_ms = time > g->applied_time ? n->now_ms : g->applied_at_ms;
     g->applied_time = time > g->applied_time ? time : g->applied_time;
     g->last_time = time > g->last_time ? time : g->last_time;

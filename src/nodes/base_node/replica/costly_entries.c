@@ -2,8 +2,6 @@
  * short time, which lets heartbeats and other entries through. */
 #include "nodes/base_node/replica/costly_entries.h"
 
-#include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 
 enum {
@@ -11,12 +9,6 @@ enum {
      * for REST_MS_MAX. */
     REST_SHARE = 4,
     REST_MS_MAX = 50,
-    /* The extension of timeouts while scripts run. It is longer than one script, but short enough that a failover plus
-     * CACHE_LEASE still fits into REQUEST_TIMEOUT. */
-    GRACE_MS = 400,
-    ANNOUNCE_EVERY_MS = 500,
-    ANNOUNCEMENT_COVERS_MS = 1500, /* One warning to the peers is valid for all scripts that start within this time. */
-    LENIENT_MS = ANNOUNCEMENT_COVERS_MS + GRACE_MS + 500,
     LEADER_HEAD_START_MS = 2000,
 };
 
@@ -35,36 +27,6 @@ void costly_begin_turn(struct node *n)
 void costly_add_work(struct node *n, uint64_t work)
 {
     n->costly.done += work;
-}
-
-void costly_on_peer_pause(struct node *n)
-{
-    n->costly.lenient_until_ms = n->now_ms + LENIENT_MS;
-}
-
-uint64_t costly_grace_ms(const struct node *n)
-{
-    return n->now_ms < n->costly.lenient_until_ms ? GRACE_MS : 0;
-}
-
-/* Warns the peers that scripts may block this node, unless it has done so recently. Returns true once a valid warning
- * has left the node, so that a script may start. Only Raft clusters before FEATURE_LONG_COMMANDS need the warning,
- * because their nodes may not know BUSY frames. */
-static bool announce_pauses(struct node *n)
-{
-    static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};
-    struct costly_entries *costly = &n->costly;
-    uint64_t age = costly->announced_ms == 0 ? UINT64_MAX : n->now_ms - costly->announced_ms;
-    if (age >= ANNOUNCE_EVERY_MS && n->cluster_version < FEATURE_LONG_COMMANDS && !consensus_is_bft(n->opt.protocol)) {
-        for (uint32_t i = 0; i < n->n_peers; i++) {
-            if (admin_notify(n, &n->peers[i], 0, slice_of(op, sizeof op))) {
-                costly->announced_turn = age >= ANNOUNCEMENT_COVERS_MS ? n->turn_no : costly->announced_turn;
-            }
-        }
-        costly->announced_ms = n->now_ms;
-        costly->lenient_until_ms = n->now_ms + LENIENT_MS;
-    }
-    return costly->announced_turn != n->turn_no;
 }
 
 /* Returns the group's rank in the queue; the lowest rank goes first. That is the group that has waited longest, except
@@ -91,8 +53,8 @@ static bool has_lowest_rank(struct node *n, const struct node_group *g, uint64_t
 bool costly_admits(struct node *n, struct node_group *g, uint64_t waiting_since_ms)
 {
     uint64_t since = waiting_since_ms != 0 ? waiting_since_ms : n->now_ms + 1;
-    if (announce_pauses(n) && n->now_ms >= n->costly.rest_until_ms &&
-        !bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done) && has_lowest_rank(n, g, since)) {
+    if (n->now_ms >= n->costly.rest_until_ms && !bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done) &&
+        has_lowest_rank(n, g, since)) {
         return true;
     }
     g->waiting_since_ms = since;

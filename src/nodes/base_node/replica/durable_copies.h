@@ -1,4 +1,4 @@
-/* A read that asks how many replicas have a log entry on disk, for WAITAOF. It exists from cluster version 9 on.
+/* A read that asks how many replicas have a log entry on disk, for WAITAOF.
  *
  * The query is SERVICE_ADMIN, DURABLE_COPIES_QUERY and a u64 index, where 0 means the newest applied entry. The result
  * is a RESP array of that index, whether the asking node has the entry, and how many other replicas do. If the asking

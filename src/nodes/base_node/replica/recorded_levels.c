@@ -1,5 +1,6 @@
 /* Measures this node, and keeps the levels of its groups up to date (recorded_levels.h). Under Raft every node reports
  * to its peers, and each leader combines the reports of its replicas. Under PBFT every node votes in the log. */
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/base_node/replica/recorded_levels.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -14,7 +15,7 @@
 #include <sys/param.h>
 
 enum { REPEAT_MS = 400, VALID_MS = 3000, STARTUP_MS = 1000, STEP_DIVISOR = 256, STEP_BYTES_MIN = 1024 };
-enum { DRAIN_DIVISOR = 32, DRAIN_BYTES_MIN = 64 * 1024, LOG_INTERVAL_MS = 5000 };
+enum { LOG_INTERVAL_MS = 5000 };
 enum { PAUSE_STEP_BYTES_MIN = 64 * 1024 };
 
 struct level_report {
@@ -68,10 +69,8 @@ static enum tenant_level queue_level(struct node *n, uint32_t db)
         is_full = !g->hosted || g->leader == 0 || recorded_levels(g)->queues[db] >= LEVEL_FULL;
     }
     *start = !is_full ? 0 : *start != 0 ? *start : u->used;
-    *start = n->cluster_version >= FEATURE_OVERDRAFT ? MIN(*start, u->used) : *start;
-    uint64_t allowance = n->cluster_version >= FEATURE_OVERDRAFT ? tenant_overdraft(*start)
-                                                                 : MAX(*start / DRAIN_DIVISOR, DRAIN_BYTES_MIN);
-    return is_full && u->used >= *start + allowance ? LEVEL_EXHAUSTED : u->level;
+    *start = MIN(*start, u->used);
+    return is_full && u->used >= *start + tenant_overdraft(*start) ? LEVEL_EXHAUSTED : u->level;
 }
 
 uint64_t levels_memory_limit(const struct node *n, enum tenant_resource resource)
@@ -281,25 +280,22 @@ void levels_update(struct node *n)
     const struct quotas *quotas;
     /* A node that has just started lacks the reports of its peers. */
     bool may_lower = services_quotas(n, &quotas) && n->now_ms >= n->started_ms + STARTUP_MS;
-    bool is_enforced = n->cluster_version >= FEATURE_TENANTS;
     measure(n, quotas);
-    if (is_enforced && !consensus_is_bft(n->opt.protocol) && !n->divergence.found) {
+    if (!consensus_is_bft(n->opt.protocol) && !n->divergence.found) {
         send_report(n);
     }
     struct tenant_levels recorded = {0};
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
-        if (g->hosted && g->ready && cluster_version_of(n, g) >= FEATURE_TENANTS) {
+        if (g->hosted && g->ready && floor_is_reached(n)) {
             propose(n, g, may_lower);
         }
         recorded = g->hosted ? higher(recorded, *recorded_levels(g)) : recorded;
     }
     for (uint32_t db = 0; db < DATABASES; db++) {
-        bool *queues = &n->tenants.of[RESOURCE_QUEUES][db].is_refused; /* QUEUE_MEMORY is older than levels. */
-        *queues = is_enforced ? recorded.queues[db] >= LEVEL_FULL : *queues;
+        n->tenants.of[RESOURCE_QUEUES][db].is_refused = recorded.queues[db] >= LEVEL_FULL;
         n->tenants.of[RESOURCE_LOCKS][db].is_refused = recorded.locks[db] >= LEVEL_FULL;
         n->tenants.of[RESOURCE_DISK][db].is_refused = recorded.disk[db] != LEVEL_AMPLE;
-        n->tenants.of[RESOURCE_DISK][db].pauses_workers =
-            n->cluster_version >= FEATURE_OVERDRAFT && recorded.disk[db] >= LEVEL_HALF_DRAWN;
+        n->tenants.of[RESOURCE_DISK][db].pauses_workers = recorded.disk[db] >= LEVEL_HALF_DRAWN;
         log_changes(n, db);
     }
 }

@@ -42,23 +42,9 @@ void settled_fini(struct group_settled *s)
     settled_init(s, 0);
 }
 
-static bool exchanges_index(const struct node *n, const struct node_peer *p)
+bool settled_covers(const struct node_group *g, uint64_t index)
 {
-    return n->opt.version_max >= FEATURE_SETTLED_INDEX && p->version_max >= FEATURE_SETTLED_INDEX;
-}
-
-/* Returns true if the leader runs a release without the settled index. Such a leader never sends the index, and replies
- * without waiting for it. Holding output on this follower would protect nothing, and the replies to its own clients
- * would never be sent. */
-static bool follows_older_leader(struct node *n, const struct node_group *g)
-{
-    const struct node_peer *leader = g->leads ? NULL : node_peer_of(n, g->leader);
-    return leader != NULL && peer_linked(leader) && !exchanges_index(n, leader);
-}
-
-bool settled_covers(struct node *n, const struct node_group *g, uint64_t index)
-{
-    return index <= g->settled.index || follows_older_leader(n, g);
+    return index <= g->settled.index;
 }
 
 void settled_raise_barrier(struct node_group *g, uint64_t index)
@@ -72,7 +58,7 @@ void settled_await_former_leaders(struct node_group *g, uint64_t index, uint64_t
 {
     /* The leader of the current term has committed an entry of that term, so its own reads include the entry. An
      * earlier leader's lease has ended once any entry of this term is settled. */
-    if (g->cluster_version >= FEATURE_LEASE_READS && !MUTANT("LEASE_READ_STREAMS")) {
+    if (!MUTANT("LEASE_READ_STREAMS")) {
         settled_raise_barrier(g, term == g->term ? g->applied_term_start : index);
     }
 }
@@ -114,7 +100,7 @@ static void send_reply(struct node *n, uint64_t origin, uint64_t seq, struct rep
 static void reply_when_settled(struct node *n, struct node_group *g, uint64_t index, uint64_t origin, uint64_t seq,
                                struct reply a)
 {
-    if (settled_covers(n, g, index)) {
+    if (settled_covers(g, index)) {
         send_reply(n, origin, seq, a);
         return;
     }
@@ -148,7 +134,7 @@ static void release(struct node *n, struct node_group *g)
     list_init(&due);
     list_each_safe (it, &g->settled.held) {
         struct held_output *h = CONTAINER_OF(it, struct held_output, link);
-        if (settled_covers(n, g, h->index)) {
+        if (settled_covers(g, h->index)) {
             g->settled.held_bytes -= h->len;
             list_remove(it);
             list_push_back(&due, it);
@@ -176,7 +162,7 @@ static void raise_index(struct node *n, struct node_group *g, uint64_t index)
 
 static void send_index(struct node *n, const struct node_group *g, struct node_peer *p)
 {
-    if (p != NULL && peer_linked(p) && exchanges_index(n, p)) {
+    if (p != NULL && peer_linked(p)) {
         struct peer_msg m = {.kind = PEER_SETTLED, .u.settled = {.group = g->id, .index = g->settled.index}};
         links_send(n, p, &m);
     }
@@ -206,9 +192,7 @@ void settled_advance(struct node *n, struct node_group *g)
 void settled_duty(struct node *n, struct node_group *g)
 {
     const struct group_settled *s = &g->settled;
-    if (follows_older_leader(n, g)) {
-        release(n, g);
-    } else if (!g->leads && (s->index < s->barrier || !list_empty(&s->held))) {
+    if (!g->leads && (s->index < s->barrier || !list_empty(&s->held))) {
         send_index(n, g, node_peer_of(n, g->leader));
     }
 }

@@ -37,9 +37,9 @@ void settled_init(struct group_settled *s, uint64_t index);
 /* Discards the held output. The requesting nodes will send their requests again. */
 void settled_fini(struct group_settled *s);
 
-/* Returns true if a reply that reveals the entry at `index` may be sent now. That is normally so once no node can serve
+/* Returns true if a reply that reveals the entry at `index` may be sent now. That is so once no node can serve
  * a cached value that the entry has replaced. */
-bool settled_covers(struct node *n, const struct node_group *g, uint64_t index);
+bool settled_covers(const struct node_group *g, uint64_t index);
 
 /* Makes later results of locks and queues wait until no former leader can read under its lease without seeing the entry
  * that is being applied, which has this index and term. */

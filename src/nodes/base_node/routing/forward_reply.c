@@ -33,7 +33,7 @@ void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f
         metrics_refused(&n->metrics, REFUSED_ANSWER);
         return;
     }
-    struct reply a = reply_from_peer(n, r, (enum forward_status)f->status, f->payload);
+    struct reply a = {f->status == FORWARD_RESULT ? REPLY_RESULT : REPLY_REFUSED, f->payload};
     struct reply_format form = reply_format_of(r);
     if (reply_matches_format(&form, n->opt.groups, a)) {
         request_finish(n, r, a);
@@ -56,8 +56,10 @@ void request_is_waiting(struct node *n, uint64_t seq)
 
 void route_on_forward_reply(struct node *n, struct node_peer *p, const struct peer_forward_reply *f)
 {
-    if (f->status == FORWARD_OK || f->status == FORWARD_RESULT || f->status == FORWARD_REFUSED) {
+    if (f->status == FORWARD_RESULT || f->status == FORWARD_REFUSED) {
         request_on_forward_reply(n, f);
+    } else if (f->status == FORWARD_OK) {
+        metrics_refused(&n->metrics, REFUSED_ANSWER);
     } else if (f->status == FORWARD_WAITING) {
         request_is_waiting(n, f->req);
     } else if (f->status >= FORWARD_OFFER && f->status <= FORWARD_PIECE) {

@@ -58,8 +58,7 @@ enum space_need full_disk_classify(struct node *n, const struct node_group *g, s
     if (need != SPACE_LITTLE || s->id != SERVICE_LOCKS || g == NULL) {
         return need;
     }
-    return g->cluster_version >= FEATURE_TENANTS && full_disk_lock_growth(n) < TOTAL_GROWTH_BYTES ? need
-                                                                                                  : SPACE_CONSUMES;
+    return full_disk_lock_growth(n) < TOTAL_GROWTH_BYTES ? need : SPACE_CONSUMES;
 }
 
 enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum space_need need, uint64_t bytes)

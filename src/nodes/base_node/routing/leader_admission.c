@@ -33,7 +33,7 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     if (disk_is_overloaded(n)) {
         return FORWARD_BUSY;
     }
-    if (group_clock_is_resuming(n, g) || !floor_covers_replica(g) || full_disk_delays(n, payload) ||
+    if (group_clock_is_resuming(g) || !floor_covers_replica(g) || full_disk_delays(n, payload) ||
         (payload.ptr[0] == SERVICE_META ? !members_may_change(n) : restored_awaits_replicas(n, g))) {
         return FORWARD_NOT_READY;
     }

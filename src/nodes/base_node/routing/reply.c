@@ -19,56 +19,21 @@ struct reply reply_malformed(void)
                                                      "unknown: check that all nodes run the same release\r\n")};
 }
 
-bool reply_kind_is_sent(const struct node *n, const struct node_peer *to)
-{
-    /* The peer's own report may not have arrived yet, but no member is older than the cluster version. */
-    return n->cluster_version >= 2 || (n->opt.version_max >= 2 && to->version_max >= 2);
-}
-
 void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply a)
 {
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
     syn_assert(a.kind != REPLY_UNCERTAIN);
     m.u.forward_reply.req = req;
-    m.u.forward_reply.status = !reply_kind_is_sent(n, to) ? FORWARD_OK
-                               : a.kind == REPLY_RESULT   ? FORWARD_RESULT
-                                                          : FORWARD_REFUSED;
+    m.u.forward_reply.status = a.kind == REPLY_RESULT ? FORWARD_RESULT : FORWARD_REFUSED;
     m.u.forward_reply.payload = a.bytes;
-    bool has_transfers = n->opt.version_max >= FEATURE_LONG_COMMANDS && to->version_max >= FEATURE_LONG_COMMANDS;
-    if (has_transfers && req != 0 && bound_reached(n->opt.bounds, BOUND_WHOLE_REPLY_BYTES, a.bytes.len)) {
+    if (req == 0 && a.bytes.len > LIMIT_FRAME_BYTES) {
+        return; /* Nobody awaits it. */
+    }
+    if (req != 0 && bound_reached(n->opt.bounds, BOUND_WHOLE_REPLY_BYTES, a.bytes.len)) {
         reply_transfer_begin(n, to, &m.u.forward_reply);
         return;
     }
-    if (a.bytes.len > LIMIT_FRAME_BYTES) {
-        m.u.forward_reply.status = reply_kind_is_sent(n, to) ? FORWARD_REFUSED : FORWARD_OK;
-        m.u.forward_reply.payload =
-            SLICE_LIT("-LIMIT the reply has more than 4 MiB: ask for less at a time, or upgrade this node\r\n");
-    }
     links_send(n, to, &m);
-}
-
-/* Infers whether a reply is a result or an error, for a peer that does not say which. Normally a leading '-' marks an
- * error, because results begin with another RESP3 type or with a lower code. The exception is a write to a service
- * whose results may begin with any byte (any_first_byte): its reply is always taken as a result, unless this node
- * supports only cluster version 1. */
-static struct reply reply_from_old_peer(const struct node *n, const struct request *r, slice_t bytes)
-{
-    syn_assert(r->payload.len > 0);
-    const struct service *s = service_by_id(r->payload.ptr[0]);
-    bool any_byte = r->kind == REQUEST_WRITE && s != NULL && s->any_first_byte && n->opt.version_max >= 2;
-    return any_byte ? reply_result(bytes) : reply_from_resp(bytes);
-}
-
-struct reply reply_from_peer(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes)
-{
-    switch (status) {
-    case FORWARD_RESULT:
-        return reply_result(bytes);
-    case FORWARD_REFUSED:
-        return (struct reply){REPLY_REFUSED, bytes};
-    default:
-        return reply_from_old_peer(n, r, bytes);
-    }
 }
 
 /* --- Matching formats */

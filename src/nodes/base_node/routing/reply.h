@@ -59,14 +59,6 @@ struct reply reply_malformed(void);
  * REPLY_UNCERTAIN. */
 void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply a);
 
-/* Returns true if replies exchanged with this peer say whether they are a result or an error. They do not if either
- * node supports only cluster version 1, which treats every reply that begins with '-' as an error. */
-bool reply_kind_is_sent(const struct node *n, const struct node_peer *to);
-
-/* Builds the reply to `r` from a peer's FORWARD_REPLY. `status` is FORWARD_RESULT, FORWARD_REFUSED, or FORWARD_OK if
- * the peer does not send the kind. */
-struct reply reply_from_peer(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes);
-
 /* The expected format of a result. */
 struct reply_format {
     const char *text;     /* A format string as described above; NULL for one RESP value. */

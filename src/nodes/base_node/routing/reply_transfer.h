@@ -24,7 +24,7 @@ struct reply_transfers {
 void reply_transfers_init(struct reply_transfers *all);
 void reply_transfers_fini(struct reply_transfers *all);
 
-/* Keeps a copy of the reply and offers it to the peer, which must be linked and support FEATURE_LONG_COMMANDS. */
+/* Keeps a copy of the reply and offers it to the peer, which must be linked. */
 void reply_transfer_begin(struct node *n, struct node_peer *to, const struct peer_forward_reply *reply);
 
 /* Handles a message with the status FORWARD_OFFER, FORWARD_PULL or FORWARD_PIECE. */

@@ -13,8 +13,7 @@ void write_order_enter(struct node *n, struct request *r)
 {
     r->chain = (uint8_t)(r->kind == REQUEST_WRITE ? services_write_chain(buf_slice(&r->payload)) : CHAIN_NONE);
     list_remove(&r->in_chain);
-    /* An older leader reports no places, so its waiters count as having one from the start. */
-    if (r->chain == CHAIN_NONE || (r->waits && n->cluster_version < FEATURE_REPORTED_WAITS)) {
+    if (r->chain == CHAIN_NONE) {
         return;
     }
     struct list *chained = &n->groups[r->group].chained, *next = chained;

@@ -69,13 +69,10 @@ void space_init(struct node *n)
     n->disk = (struct snapshot_disk){.log_min = n->opt.log_bytes_least, .free_bytes = UINT64_MAX};
 }
 
-/* Normally the log may grow with the state. At cluster version 1 it is kept short, because the node may still be
- * downgraded to a release that holds every entry after the snapshot in memory. */
 void space_on_disk_status(struct node *n, uint64_t log, uint64_t free_bytes)
 {
     n->disk.log = log;
     n->disk.free_bytes = free_bytes;
-    n->disk.log_max = n->cluster_version == CLUSTER_VERSION_FIRST ? n->disk.log_min : 0;
 }
 
 void space_recovered(struct node_group *g, uint64_t log_bytes, uint64_t stored_bytes)

@@ -35,7 +35,6 @@ static uint64_t next_state(const struct snapshot_disk *d)
 uint64_t snapshot_log_bound(const struct snapshot_disk *d)
 {
     uint64_t limit = d->free_bytes > UINT64_MAX - d->log ? UINT64_MAX : (d->log + d->free_bytes) / SPACE_SHARE;
-    limit = d->log_max > 0 ? min_u64(limit, d->log_max) : limit;
     limit = d->slack > 0 ? min_u64(limit, (d->slack + d->segment) / SPACE_SHARE) : limit;
     return min_u64(max_u64(LOG_PER_STATE_BYTE * next_state(d), d->log_min), limit);
 }

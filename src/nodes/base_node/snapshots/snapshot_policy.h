@@ -9,7 +9,6 @@
 /* The disk usage of the whole node. */
 struct snapshot_disk {
     uint64_t log_min;    /* The log may grow to this size however small the state is. */
-    uint64_t log_max;    /* The upper limit for the log's size; 0 if there is none. */
     uint64_t state;      /* The total size of all groups' newest snapshots. */
     uint64_t grown;      /* An estimate of how much larger new snapshots would be. */
     uint64_t files;      /* The total size of all groups' backlog files. */

@@ -61,16 +61,14 @@ struct sentinel {
     uint64_t drain_began_ms, next_drain_ms;
     uint64_t down_since_ms;
     uint64_t announce_from_ms;
-    bool disconnecting;       /* Data connections from before down_since_ms may still be open. */
-    uint64_t had_quorum_ms;   /* When this node last heard from a quorum. */
-    uint64_t referrals_ms;    /* When take_referrals last ran. */
-    uint64_t master_heard_ms; /* When `announced` was last heard while it had drivers. */
-    uint64_t named_ms;        /* When `announced` was last the master. */
-    uint64_t failover_epoch;  /* The epoch of the last +elected-leader event. */
-    node_id_t announced;      /* The master that the subscribers know. */
-    /* By index in node.peers: a peer of an older release, whose loss will be published as +switch-master, or 0. */
-    node_id_t watched[NODE_PEERS_MAX];
-    bool was_up[NODE_PEERS_MAX]; /* By the same index: announce_lost_peers has yet to report this peer's loss. */
+    bool disconnecting;          /* Data connections from before down_since_ms may still be open. */
+    uint64_t had_quorum_ms;      /* When this node last heard from a quorum. */
+    uint64_t referrals_ms;       /* When take_referrals last ran. */
+    uint64_t master_heard_ms;    /* When `announced` was last heard while it had drivers. */
+    uint64_t named_ms;           /* When `announced` was last the master. */
+    uint64_t failover_epoch;     /* The epoch of the last +elected-leader event. */
+    node_id_t announced;         /* The master that the subscribers know. */
+    bool was_up[NODE_PEERS_MAX]; /* By index in node.peers: announce_lost_peers has yet to report this peer's loss. */
     struct sentinel_host hosts[HOST_SLOTS];
 };
 
@@ -308,21 +306,6 @@ static void announce_master(struct node *n, struct sentinel *s, node_id_t master
     s->master_heard_ms = n->now_ms;
 }
 
-/* A peer of an older release names itself as the master, so its loss is published as a switch too. */
-static void watch_older_peers(struct node *n, struct sentinel *s, node_id_t master)
-{
-    for (uint32_t i = 0; i < n->n_peers && n->cluster_version < CONDITION_FIRST_VERSION; i++) {
-        const struct node_peer *p = &n->peers[i];
-        bool watched = s->watched[i] != 0 && s->watched[i] == p->member.id;
-        if (peer_linked(p)) {
-            s->watched[i] = peer_reports_conditions(p) ? 0 : p->member.id;
-        } else if (watched && master != 0 && has_audience(n, s) && n->now_ms - p->heard_ms >= down_after_ms(n)) {
-            s->watched[i] = 0;
-            sentinel_publish_switch(n, p, node_peer_of(n, master));
-        }
-    }
-}
-
 /* StackExchange.Redis takes +switch-master from one sentinel only, which may be the node that has failed. It also uses
  * the first of its nodes that works, which need not be the master, so it is told of the loss of any peer. */
 static void announce_lost_peers(struct node *n, struct sentinel *s)
@@ -426,6 +409,5 @@ void doors_failover(struct node *n)
     if (master != 0) {
         announce_master(n, s, master);
     }
-    watch_older_peers(n, s, master);
     announce_lost_peers(n, s);
 }

@@ -148,7 +148,7 @@ static bool may_end(struct node *n, const struct waiter *w)
     if (w->serving || (waiter_is_attached(n, w) && (w->dropped || w->outcome != POP_TAKEN))) {
         return false;
     }
-    return w->dropped || settled_covers(n, &n->groups[w->group], w->reveals);
+    return w->dropped || settled_covers(&n->groups[w->group], w->reveals);
 }
 
 static void end_if_possible(struct node *n, struct waiter *w)

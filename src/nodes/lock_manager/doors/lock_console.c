@@ -28,7 +28,7 @@ static void put_locks(struct node *n, struct buf *b)
 static void after_join(struct node *n, struct json_merge *all)
 {
     json_merge_sort(all, "resources", VIEW_ROWS);
-    views_put_unreported(n, &LOCK_VIEW, all, SERVICE_LOCKS);
+    views_put_unreported(n, all, SERVICE_LOCKS);
 }
 
 const struct view LOCK_VIEW = {.name = "locks",

@@ -174,7 +174,7 @@ void doors_lock_events(struct node *n, struct node_group *g, const struct lock_o
         buf_put_u8(&event, (uint8_t)e->kind);
         buf_put_bytes(&event, name);
         buf_put_bytes(&event, slice_of(out->names.ptr + e->owner_off, e->owner_len));
-        if (settled_covers(n, g, g->settled.barrier)) {
+        if (settled_covers(g, g->settled.barrier)) {
             tell_watchers(n, e->token, buf_slice(&event));
         } else {
             settled_hold(g, g->settled.barrier, tell_watchers, e->token, buf_slice(&event));

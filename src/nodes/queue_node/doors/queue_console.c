@@ -231,7 +231,7 @@ static void put_queues(struct node *n, struct buf *b)
 static void after_join(struct node *n, struct json_merge *all)
 {
     json_merge_sort(all, "topics", VIEW_ROWS);
-    views_put_unreported(n, &QUEUE_VIEW, all, SERVICE_QUEUE);
+    views_put_unreported(n, all, SERVICE_QUEUE);
 }
 
 const struct view QUEUE_VIEW = {.name = "queues",
@@ -360,7 +360,7 @@ static void put_topic_counts(struct node *n, struct buf *b)
 
 static void after_joining_counts(struct node *n, struct json_merge *all)
 {
-    views_put_unreported(n, &TOPIC_COUNTS_VIEW, all, SERVICE_QUEUE);
+    views_put_unreported(n, all, SERVICE_QUEUE);
 }
 
 const struct view TOPIC_COUNTS_VIEW = {.name = "topics",
