@@ -18,7 +18,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-enum { PEER = 2, TERM = 5, QUERY_MS = 1500, INCARNATION = 77 };
+enum { PEER = 2, TERM = 5, QUERY_MS = 1500 };
 
 enum { TRANSFER = 1 }; /* RAFT_VOTE_TRANSFER, whose header cannot be included beside the peer messages. */
 
@@ -26,25 +26,11 @@ static struct one_node o;
 static uint32_t group;
 static uint64_t number; /* The sequence number of the peer's last message. */
 
-/* Makes the peer announce the newest version that it supports, and `cluster` as the current cluster version. */
-static void announce_version(uint32_t cluster)
+static void announce_version(void)
 {
-    struct buf op = {0};
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    number++;
-    buf_put_u8(&op, SERVICE_ADMIN);
-    buf_put_u8(&op, ADMIN_VERSION);
-    buf_put_u32(&op, CLUSTER_VERSION_NEWEST);
-    buf_put_u32(&op, cluster);
-    buf_put_u64(&op, INCARNATION);
-    /* The peer's configured REPLICATION_FACTOR, the cluster's current factor, and the number of that change. */
-    buf_put_u32(&op, 3);
-    buf_put_u32(&op, 3);
-    buf_put_u64(&op, 0);
-    buf_put_u64(&op, 0); /* The number of blocks in the peer's log. */
-    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .payload = buf_slice(&op), .number = number};
+    struct peer_msg m = one_peer_report(&o, CLUSTER_VERSION_NEWEST, CLUSTER_VERSION_NEWEST);
+    m.u.forward.number = ++number;
     one_peer_says(&o, &m);
-    buf_fini(&op);
 }
 
 static void send_heartbeat(uint64_t term)
@@ -64,8 +50,9 @@ static bool is_placed(uint32_t g)
 }
 
 /* Starts a node with a replica that the hash ring does not place on it, but that the peer's heartbeat has created. */
-static void begin_with(uint32_t version)
+static int begin(void **state)
 {
+    (void)state;
     for (uint32_t members = 4; members < 20; members++) {
         one_start(&o, members);
         for (group = 0; group < o.options.groups && is_placed(group); group++) {
@@ -77,17 +64,10 @@ static void begin_with(uint32_t version)
     }
     number = 0;
     one_peer_link(&o, PEER);
-    announce_version(version);
     o.node->bootstrap.waiting = false; /* As if the peer had answered that its cluster exists already. */
     assert_false(is_hosted());
     send_heartbeat(TERM);
     assert_true(is_hosted());
-}
-
-static int begin(void **state)
-{
-    (void)state;
-    begin_with(CLUSTER_VERSION_NEWEST);
     return 0;
 }
 
@@ -126,7 +106,7 @@ static uint64_t await_membership_query(void)
 {
     uint64_t req = 0;
     for (uint32_t ms = 0; req == 0 && ms < QUERY_MS; ms += 100) {
-        announce_version(CLUSTER_VERSION_NEWEST); /* Without traffic the link would be closed. */
+        announce_version(); /* Without traffic the link would be closed. */
         one_run(&o, 100);
         req = last_request(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER);
     }

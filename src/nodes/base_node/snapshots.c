@@ -23,7 +23,7 @@
 #include <stdlib.h>
 
 enum {
-    SNAPSHOT_VERSION = 3,       /* of groups of CLUSTER_VERSION_FIRST */
+    SNAPSHOT_VERSION = 3,       /* of groups of CLUSTER_VERSION_FIRST; only read */
     SNAPSHOT_VERSION_WITH_CLUSTER_VERSION = 4, /* names the group's cluster version at the end of the head */
     SLICE_EVERY_MS = 1,
     SLICES_AWAY_MAX = 4,
@@ -33,16 +33,14 @@ enum {
 static void head_encode(const struct node *n, const struct node_group *g, struct buf *out)
 {
     struct buf h = {0}, config = {0};
-    buf_put_u32(&h, g->snap.cluster_version > CLUSTER_VERSION_FIRST ? SNAPSHOT_VERSION_WITH_CLUSTER_VERSION : SNAPSHOT_VERSION);
+    buf_put_u32(&h, SNAPSHOT_VERSION_WITH_CLUSTER_VERSION);
     buf_put_u64(&h, g->snap.time_ms);
     consensus_config_encode(consensus_config_applied(g->consensus), &config);
     buf_put_bytes(&h, buf_slice(&config));
     struct buf members = {0};
     members_snapshot(n, &members);
     buf_put_bytes(&h, buf_slice(&members));
-    if (g->snap.cluster_version > CLUSTER_VERSION_FIRST) {
-        buf_put_u32(&h, g->snap.cluster_version);
-    }
+    buf_put_u32(&h, g->snap.cluster_version);
     group_clock_save(&g->snap.clock, g->snap.cluster_version, &h);
     if (g->switch_state.id != 0) {
         switch_state_put(g->switch_state, &h);
