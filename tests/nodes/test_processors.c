@@ -5,6 +5,7 @@
 #include "consensus/pbft/pbft_replica.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/node_state.h"
 
