@@ -121,7 +121,7 @@ static void one_effect(struct one_node *o, struct effect *e)
         buf_put_u8(&o->log, '\n');
         break;
     case EF_DROP: o->drops++; break;
-    case EF_LINK_CLOSE: o->peer_link = 0; break;
+    case EF_LINK_CLOSE: o->peer_link = e->link == o->peer_link ? 0 : o->peer_link; break;
     case EF_LINK_SEND: buf_append_slice(&o->to_peer, buf_slice(&e->data)); break;
     default: break;
     }
@@ -509,6 +509,7 @@ void one_peer_link(struct one_node *o, node_id_t peer)
     struct peer_msg report = one_peer_report(o, o->node->opt.version_max, o->node->opt.version_max);
     one_peer_greets(o, peer);
     one_peer_says(o, &report);
+    o->node->bootstrap.waiting = false; /* As if the peer had answered that its cluster exists already. */
     one_settle(o);
 }
 

@@ -93,7 +93,7 @@ const char *one_take(struct one_node *o, conn_id_t id);
 void one_peer_greets(struct one_node *o, node_id_t peer);
 /* Returns a peer's ADMIN_VERSION with the boot ID 1. Its payload is valid until the next call. */
 struct peer_msg one_peer_report(const struct one_node *o, uint32_t supported, uint32_t cluster);
-/* The member greets, and reports that it and the cluster have the node's newest version; what it says then goes in by one_peer_says. */
+/* The member greets, and reports that its cluster exists and has the node's newest version; what it says then goes in by one_peer_says. */
 void one_peer_link(struct one_node *o, node_id_t peer);
 void one_peer_says(struct one_node *o, const struct peer_msg *m);
 void one_peer_opens(struct one_node *o);                 /* ... a link, and says nothing yet */

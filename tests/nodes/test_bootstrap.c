@@ -17,11 +17,11 @@ enum { PEER = 2, MEMBERS = 3, CLUSTER_ID = 77, BOOTSTRAP_DONE = 2, JOIN_MS = 200
 
 static struct one_node o;
 
-static void find_running_cluster(uint32_t version)
+static void find_running_cluster(void)
 {
     one_start(&o, MEMBERS);
     o.node->cluster_id = CLUSTER_ID;
-    o.node->cluster_version = version;
+    o.node->cluster_version = CLUSTER_VERSION_NEWEST;
 }
 
 /* Makes the peer reply with the sealed set, in which the node's data directory has the ID `disk`. */
@@ -38,7 +38,9 @@ static void reply_with_disk(uint64_t disk)
         buf_put_u64(&reply, id == o.options.self ? disk : id);
     }
     struct reader r = reader_of(buf_slice(&reply));
-    one_peer_link(&o, PEER);
+    struct peer_msg report = one_peer_report(&o, CLUSTER_VERSION_NEWEST, CLUSTER_VERSION_NEWEST);
+    one_peer_greets(&o, PEER);
+    one_peer_says(&o, &report);
     bootstrap_receive(o.node, node_peer_of(o.node, PEER), &r);
     buf_fini(&reply);
     one_run(&o, 100);
@@ -63,7 +65,7 @@ static int stop(void **state)
 static void an_initial_member_creates_its_replicas_after_a_late_reply(void **state)
 {
     (void)state;
-    find_running_cluster(CLUSTER_VERSION_NEWEST);
+    find_running_cluster();
     one_run(&o, (uint64_t)10 * JOIN_MS);
     assert_int_equal(count_replicas(), 0);
     reply_with_disk(o.options.node_uuid);
@@ -73,20 +75,8 @@ static void an_initial_member_creates_its_replicas_after_a_late_reply(void **sta
 static void a_member_that_lost_its_disk_creates_no_replica(void **state)
 {
     (void)state;
-    find_running_cluster(CLUSTER_VERSION_NEWEST);
+    find_running_cluster();
     reply_with_disk(o.options.node_uuid + 1);
-    assert_false(o.node->bootstrap.waiting);
-    assert_int_equal(count_replicas(), 0);
-}
-
-/* The nodes of such a cluster may be too old to reply. */
-static void the_wait_is_limited_in_a_cluster_of_version_1(void **state)
-{
-    (void)state;
-    find_running_cluster(CLUSTER_VERSION_FIRST);
-    one_run(&o, JOIN_MS / 2);
-    assert_true(o.node->bootstrap.waiting);
-    one_run(&o, JOIN_MS);
     assert_false(o.node->bootstrap.waiting);
     assert_int_equal(count_replicas(), 0);
 }
@@ -95,7 +85,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(an_initial_member_creates_its_replicas_after_a_late_reply, stop),
-        cmocka_unit_test_teardown(a_member_that_lost_its_disk_creates_no_replica, stop),
-        cmocka_unit_test_teardown(the_wait_is_limited_in_a_cluster_of_version_1, stop)};
+        cmocka_unit_test_teardown(a_member_that_lost_its_disk_creates_no_replica, stop)};
     return cmocka_run_group_tests_name("bootstrap", tests, NULL, NULL);
 }

@@ -33,6 +33,7 @@ enum disk { KEPT, WIPED };
 static struct cluster {
     struct four *f;
     bool pbft;
+    bool reports_bound;   /* Each node supports only BOUND_VERSION once it has all its links. */
     int count;            /* The value of the key `counter`. */
     struct buf log[FOUR]; /* What each node has logged since its last start. */
     uint64_t first_applied[FOUR];
@@ -62,6 +63,9 @@ static bool linked(int n, int other)
 static void record_log(void *arg, int n, const struct effect *effect)
 {
     (void)arg;
+    if (c.reports_bound && node(n) != NULL && members_linked(node(n)) == FOUR) {
+        node(n)->opt.version_max = BOUND_VERSION;
+    }
     if (effect->type == EF_LOGLINE) {
         buf_append_slice(&c.log[n], buf_slice(&effect->data));
     }
@@ -184,16 +188,11 @@ static void propose_bound_entry(void)
 /* Makes the members of a new PBFT cluster report a bound version through the log first. */
 static void report_bound_version(void)
 {
-    for (int ms = 0; members_linked(node(0)) < FOUR || members_linked(node(LAST)) < FOUR || !linked(1, 2); ms++) {
-        assert_true(ms < PATIENCE_MS);
-        four_run(c.f, 1);
-    }
-    for (int n = 0; n < FOUR; n++) {
-        node(n)->opt.version_max = BOUND_VERSION;
-    }
+    c.reports_bound = true;
     for (int n = 0; n < FOUR; n++) {
         RUN_UNTIL(group(n)->cluster_version == BOUND_VERSION);
     }
+    c.reports_bound = false;
     for (int n = 0; n < FOUR; n++) {
         restart(n, X86, KEPT);
     }

@@ -418,7 +418,7 @@ static void test_a_snapshot_keeps_the_growth_limit(void **state)
     struct level_machine loaded = {.n_votes = FOUR};
     struct buf bytes = {0};
     uint8_t id;
-    LEVEL_MACHINE.snapshot_begin(&saved, CLUSTER_VERSION_NEWEST, NULL, NULL);
+    LEVEL_MACHINE.snapshot_begin(&saved, NULL, NULL);
     assert_true(LEVEL_MACHINE.snapshot_step(&saved, SIZE_MAX, &bytes, &id));
     assert_true(LEVEL_MACHINE.restore_piece(&loaded, id, buf_slice(&bytes)) && LEVEL_MACHINE.restore_end(&loaded));
     assert_true(loaded.limit.pause_bytes == 70 && loaded.limit.unit_bytes == 30 && loaded.built_bytes == 9);

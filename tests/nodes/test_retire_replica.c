@@ -64,7 +64,6 @@ static int begin(void **state)
     }
     number = 0;
     one_peer_link(&o, PEER);
-    o.node->bootstrap.waiting = false; /* As if the peer had answered that its cluster exists already. */
     assert_false(is_hosted());
     send_heartbeat(TERM);
     assert_true(is_hosted());
@@ -120,8 +119,8 @@ static void reply_with_term(uint64_t req, uint64_t removed_term)
     snprintf(text, sizeof text, ":%llu\r\n", (unsigned long long)removed_term);
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
     number++;
-    m.u.forward_reply =
-        (struct peer_forward_reply){.req = req, .payload = slice_str(text), .number = number, .leader = PEER};
+    m.u.forward_reply = (struct peer_forward_reply){
+        .req = req, .status = FORWARD_RESULT, .payload = slice_str(text), .number = number, .leader = PEER};
     one_peer_says(&o, &m);
 }
 

@@ -43,7 +43,8 @@ static bool client_gets_reply(const struct protocol *p)
     one_send(&o, 1, "LOCK.INFO name\r\n");
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
     for (uint64_t req = 1; req < REQUESTS_MAX; req++) {
-        m.u.forward_reply = (struct peer_forward_reply){.req = req, .payload = SLICE_LIT("+told\r\n"), .number = req};
+        m.u.forward_reply = (struct peer_forward_reply){
+            .req = req, .status = FORWARD_RESULT, .payload = SLICE_LIT("+told\r\n"), .number = req};
         one_peer_says(&o, &m);
     }
     one_run(&o, 1);

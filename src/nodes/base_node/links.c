@@ -221,7 +221,6 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     p->version_max = 0;
     p->services = 0;
     p->bootstrap = (struct peer_bootstrap){0};
-    n->bootstrap.retry_ms = 0;
     p->resp_port = (uint16_t)h->resp_port;
     p->http_port = (uint16_t)h->http_port;
     snprintf(p->client_host, sizeof p->client_host, "%.*s", (int)h->client_host.len, (const char *)h->client_host.ptr);
@@ -236,6 +235,7 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
 void links_admit(struct node *n, struct node_peer *p)
 {
     p->is_admitted = true;
+    n->bootstrap.retry_ms = 0;
     p->disks.suspected_ms = 0;
     p->gone_told = false;
     node_log(n, LOG_INFO, ABOUT_PEER(LINKED, p->member.id), "linked with %s%s", p->member.name, p->fresh ? ", which started empty" : "");

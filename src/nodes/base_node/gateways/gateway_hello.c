@@ -107,7 +107,8 @@ static void member_on_hello(struct node *n, struct link *l, const struct peer_he
         refuse(n, l, "a gateway's HELLO is malformed, or meant for another member");
         return;
     }
-    enum gateway_refusal refusal = judge_cluster(n);
+    enum gateway_refusal refusal =
+        gateway_hello_version(h) < CLUSTER_VERSION_FLOOR ? GATEWAY_OLD_PROGRAM : judge_cluster(n);
     refusal = refusal == GATEWAY_ADMITTED ? judge_gateway(n, l, h) : refusal;
     if (refusal != GATEWAY_ADMITTED) {
         const uint8_t notice[] = {SERVICE_ADMIN, ADMIN_GATEWAY_REFUSED, (uint8_t)refusal};
