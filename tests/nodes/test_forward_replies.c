@@ -183,8 +183,8 @@ static void send_reply(struct liar *l, const struct peer_forward *f)
     if (how % 10 == 9 && out.len > 0) {
         out.len = prng_below(&l->g, out.len);
     }
-    m.u.forward_reply =
-        (struct peer_forward_reply){.req = f->req, .payload = buf_slice(&out), .number = ++l->number, .leader = 2};
+    m.u.forward_reply = (struct peer_forward_reply){
+        .req = f->req, .status = FORWARD_RESULT, .payload = buf_slice(&out), .number = ++l->number, .leader = 2};
     if (how % 12 == 11) {
         m.u.forward_reply.status = (uint8_t)prng_below(&l->g, FORWARD_REFUSED + 1);
     }

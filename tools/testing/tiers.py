@@ -78,7 +78,7 @@ SEED_PARTS, ADVERSARY_PARTS, ASAN_PARTS, TSAN_PARTS = 10, 4, 2, 6
 FUZZ_SECONDS, FUZZ_PARTS = 600, 8
 
 # Only --full runs the other slow unit tests, and sanitizes the other fast ones.
-SLOW_UNITS_IN_CI = (r'queue/|nodes/(doors|mixed_versions|pauses|service_layout|successor|time|two_voters)|'
+SLOW_UNITS_IN_CI = (r'queue/|nodes/(doors|pauses|service_layout|successor|time|two_voters)|'
                     r'nodes/.*(pipeline|pop|queue|stream|block|consum|wait|publish)')
 SANITIZED_UNITS_IN_CI = (r'communication/|rdb/|storage/(?!store log_read)|nodes/.*(consum|block|stream|wait|publish)|'
                          r'fuzz/corpus_(binary|client|http|json|log|pbft|peer_frames|raft|rdb|resp|snapshot)')
