@@ -1,7 +1,8 @@
 """The options that the client libraries rely on: SINCE of SET and DELEX, and ROUTES of HELLO."""
 from binascii import crc_hqx
 
-from harness import CALM, PBFT, Cluster, expect_error, needs_raft, wait_for, wait_raised
+from harness import CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
+from support.layouts import CALL, pipelined, started
 from traits import traits
 
 TRAITS = traits(tier='extended', pbft=True)
@@ -73,6 +74,38 @@ def test_since_sees_the_unflushed_writes_of_another_node():
         wait_raised(cluster)
         with cluster.nodes[0].client() as client, cluster.nodes[1].client() as other:
             check_later_writes(client, other)
+
+
+def test_a_user_who_may_delete_a_key_may_do_so_with_since():
+    needs_one_program('the rule for scripts needs cluster version 13', since=13)
+    with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as admin, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        admin.cmd('ACL', 'SETUSER', 'ann', 'on', 'nopass', '~k', '+del', '+eval')
+        client.cmd('AUTH', 'ann', '')
+        for prefix in (), ('EVAL', CALL, 1, 'k'):
+            admin.cmd('SET', 'k', 'v')
+            for denied in ('k',), ('k', 'IFEQ', 'v'), ('k', 'IFNE', 'SINCE'), ('other', 'SINCE', 0):
+                expect_error('ERR' if prefix else 'NOPERM', client.cmd, *prefix, 'DELEX', *denied)
+            write(client, *prefix, 'DELEX', 'k')
+            assert not admin.cmd('EXISTS', 'k')
+        assert admin.cmd('ACL', 'DRYRUN', 'ann', 'DELEX', 'k', 'SINCE', 0) == 'OK'
+        admin.cmd('ACL', 'SETUSER', 'ann', '-del')
+        expect_error('NOPERM', client.cmd, 'DELEX', 'k', 'SINCE', 0)
+
+
+def test_since_guards_deletions_where_streams_are_stored_apart():
+    needs_one_program('it needs cluster version 13', since=13)
+    for policy in 'through', 'back':
+        with started(env={**CALM, 'CACHE_WRITE_POLICY': policy}) as (cluster, client):
+            client.cmd('XADD', 'k', '1-1', 'f', 'v')
+            late = write(client, 'SET', 'k', 'hides the stream')
+            mark = write(client, 'DELEX', 'k')
+            assert 'DEL' in expect_error('WRONGTYPE', client.cmd, 'DELEX', 'k', 'SINCE', mark)
+            assert client.cmd('XLEN', 'k') == 1
+            replies = pipelined(client, [('DEL', 'k'), ('DELEX', 'k', 'SINCE', mark), ('XADD', 'k', '2-1', 'f', 'v'), ('DEL', 'k')])
+            assert [replies[0], replies[1][0], *replies[2:]] == [1, 1, '2-1', 1]
+            client.cmd('SET', 'k', 'later')
+            assert client.cmd('DELEX', 'k', 'SINCE', late)[0] == 0 and client.cmd('GET', 'k') == 'later'
 
 
 def check_key_routes(client):

@@ -6,7 +6,10 @@
  * A barrier holds the client's later commands back until it is known that this one will not use a stream, or it has
  * done so. In a pipeline, the stream group is asked about all names ahead of time, so that the commands on names
  * without a stream still share their batches. If another client creates a stream just after that, later commands can
- * overtake its DEL. */
+ * overtake its DEL.
+ *
+ * The mark of DELEX ... SINCE is a position in the key group's log, and cannot guard a stream. That command therefore
+ * only asks the stream group whether it has the name, and fails if so instead of claiming that the name is gone. */
 #include "nodes/keyspace/routing/split_keys.h"
 
 #include "nodes/base_node/peers/peer_table.h"
@@ -34,7 +37,8 @@ struct split_command {
     uint32_t outer_part, db;
     enum part stage;
     bool has_destination, replaces, source_is_key, destination_is_key;
-    bool restores; /* RESTORE of a stream, which only asks the key group whether its name is taken */
+    bool restores;   /* RESTORE of a stream, which only asks the key group whether its name is taken */
+    bool is_guarded; /* DELEX with SINCE */
     struct buf step, source, destination, reply;
     struct queue_barrier barrier;
     struct lookahead *lookahead; /* NULL if none is in flight */
@@ -76,7 +80,8 @@ static bool key_is_absent(const struct split_command *s)
 {
     slice_t reply = buf_slice(&s->reply);
     bool is_value = !(s->cmd->flags & CMD_WRITE) && !counts_keys(s->cmd) && slice_eq(reply, SLICE_LIT(":0\r\n"));
-    return says_absent(reply) && !is_value && !s->source_is_key;
+    bool has_run = s->is_guarded && reply.len > 8 && memcmp(reply.ptr, "*2\r\n:1\r\n", 8) == 0;
+    return (has_run || (says_absent(reply) && !is_value)) && !s->source_is_key;
 }
 
 static bool crosses_groups(const struct node *n, const struct split_command *s)
@@ -90,11 +95,11 @@ static bool destination_is_taken(const struct split_command *s)
     return s->destination_is_key && !s->replaces;
 }
 
-/* Returns true if a stream could not get the command's destination. The stream group is then only asked whether there
- * is one. */
+/* Returns true if the command cannot run on a stream, because of its guard or its destination. The stream group is then
+ * only asked whether there is one. */
 static bool is_obstructed(const struct node *n, const struct split_command *s)
 {
-    return destination_is_taken(s) || crosses_groups(n, s);
+    return s->is_guarded || destination_is_taken(s) || crosses_groups(n, s);
 }
 
 static void set_reply(struct split_command *s, slice_t reply)
@@ -105,7 +110,12 @@ static void set_reply(struct split_command *s, slice_t reply)
 
 static void take_stream_reply(const struct node *n, struct split_command *s, slice_t reply)
 {
-    if (!is_obstructed(n, s) || reply.ptr[0] == '-') {
+    if (s->is_guarded && reply.ptr[0] == '-') {
+        set_reply(s, SLICE_LIT("-UNCERTAIN no key has this name, but the queue nodes did not say whether a stream has "
+                               "it: repeat the command\r\n"));
+    } else if (s->is_guarded && says_done(reply)) {
+        set_reply(s, SLICE_LIT("-WRONGTYPE SINCE cannot guard a stream on the queue nodes: delete it with DEL\r\n"));
+    } else if (!is_obstructed(n, s) || reply.ptr[0] == '-') {
         set_reply(s, reply);
     } else if (says_done(reply)) {
         set_reply(s,
@@ -267,7 +277,7 @@ static void submit_part(struct call *c, struct split_command *s, struct engine_c
 {
     e.join = &s->join;
     e.part = part;
-    e.skip_line |= s->has_destination;
+    e.skip_line |= s->has_destination || s->is_guarded;
     gather_expect(&s->join.g, 1);
     engine_submit(c, &e);
 }
@@ -284,6 +294,11 @@ static bool is_conditional(const struct engine_call *e)
 {
     bool is_plain_expire = e->cmd->traits & TRAIT_EXPIRY_ONLY && e->argc == 3;
     return e->cmd->flags & CMD_WRITE && !counts_keys(e->cmd) && !is_plain_expire;
+}
+
+static bool is_guarded_delete(const struct engine_call *e)
+{
+    return e->argc == 4 && is_named(e->cmd, "DELEX") && slice_ieq(e->argv[2], "SINCE");
 }
 
 static bool replaces_destination(const struct engine_call *e)
@@ -305,7 +320,7 @@ static bool may_begin(struct call *c, const struct engine_call *e, const struct 
     if (follows_stream_command(c) && cache_conn(c->conn)->split_end > c->conn->first_slot) {
         return call_alone(c);
     }
-    return (e->cmd->traits & TRAIT_CACHED ? engine_may_split(c) : route_lines_are_done(c)) &&
+    return (e->cmd->traits & TRAIT_CACHED && !is_guarded_delete(e) ? engine_may_split(c) : route_lines_are_done(c)) &&
            (e->cmd->flags & CMD_WRITE || cache_may_read_parts(c, &keys->first, 1)) &&
            route_tracked_copies_are_here(c, e);
 }
@@ -324,12 +339,16 @@ static void begin(struct call *c, const struct engine_call *e, const struct comm
     engine_call_put_step(e, 0, &s->step);
     buf_append_slice(&s->source, keys->first);
     cache_conn(c->conn)->split_end = c->slot + 1;
+    s->is_guarded = is_guarded_delete(e);
+    if (s->is_guarded) {
+        submit_exists(c, s, keys->first, PART_SOURCE);
+    }
     if (s->restores) {
         set_reply(s, SLICE_LIT("_\r\n"));
     } else {
         submit_part(c, s, *e, PART_KEY);
     }
-    if (is_conditional(e) && !s->restores) {
+    if (is_conditional(e) && !s->restores && !s->is_guarded) {
         submit_exists(c, s, keys->first, PART_SOURCE);
     }
     if (s->has_destination) {
@@ -360,7 +379,8 @@ bool split_keys_intercept(struct call *c, const struct engine_call *e)
         return !split_keys_are_done(c);
     }
     /* The commands that stand for a lock library's script concern only strings. */
-    if (command_key_class(e->cmd, e->argv) == KEYS_OTHERS || c->cmd->traits & TRAIT_RUNS_SCRIPT) {
+    if ((command_key_class(e->cmd, e->argv) == KEYS_OTHERS && !is_guarded_delete(e)) ||
+        c->cmd->traits & TRAIT_RUNS_SCRIPT) {
         return false;
     }
     struct command_keys keys = route_find_keys(c->n, e, NULL);

@@ -447,6 +447,17 @@ bool access_rights_allow(const struct access_rights *r, const struct access_cata
     return false;
 }
 
+bool access_rights_allow_as_del(const struct access_rights *r, const struct access_catalogue *c, const slice_t *argv,
+                                uint32_t argc, uint32_t database)
+{
+    if (argc != 4 || !slice_ieq(argv[0], "DELEX") || !slice_ieq(argv[2], "SINCE")) {
+        return false;
+    }
+    const slice_t del[] = {SLICE_LIT("DEL"), argv[1]};
+    struct access_refusal refusal;
+    return access_rights_allow(r, c, c->entries[access_command_id(c, del[0])].cmd, del, 2, database, &refusal);
+}
+
 bool access_rights_allow_channel(const struct access_rights *r, slice_t name, bool pattern, slice_t source)
 {
     bool allowed = r->all;

@@ -242,6 +242,16 @@ static const struct access_entry *existing_command(const struct execution *x, sl
     return id != UINT32_MAX && k->entries[id].cmd->cluster_version <= x->env.version ? &k->entries[id] : NULL;
 }
 
+/* Checks a command against the rights of the script's caller, which must not be NULL. */
+static bool caller_may_run(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc,
+                           uint32_t db, struct access_refusal *refusal)
+{
+    const struct access_rights *rights = x->current.caller.rights;
+    return access_rights_allow(rights, x->env.catalogue, cmd, argv, argc, db, refusal) ||
+           (x->env.version >= FEATURE_ORDERED_WRITES &&
+            access_rights_allow_as_del(rights, x->env.catalogue, argv, argc, db));
+}
+
 /* Implements script_host.check_access. */
 static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct buf *reply)
 {
@@ -264,9 +274,9 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
         resp_error(reply, "ERR", "Wrong number of args for redis.acl_check_cmd()");
     } else {
         /* A script that cannot pay for the check ends before it sees the result. */
-        resp_bool(reply, caller->rights == NULL || ((int64_t)work <= scripts_work_left(v->lua) &&
-                                                    access_rights_allow(caller->rights, x->env.catalogue, e->cmd, argv,
-                                                                        is_too_new ? 1 : argc, v->eval->db, &refusal)));
+        resp_bool(reply, caller->rights == NULL ||
+                             ((int64_t)work <= scripts_work_left(v->lua) &&
+                              caller_may_run(x, e->cmd, argv, is_too_new ? 1 : argc, v->eval->db, &refusal)));
     }
 }
 
@@ -297,8 +307,7 @@ static bool may_call(const struct invocation *v, struct command_context *c)
     if (caller->rights != NULL && !command_charge(c, (uint64_t)caller->rule_bytes * c->argc)) {
         return false;
     }
-    if (caller->rights != NULL &&
-        !access_rights_allow(caller->rights, c->run->env.catalogue, cmd, c->argv, c->argc, c->db, &refusal)) {
+    if (caller->rights != NULL && !caller_may_run(c->run, cmd, c->argv, c->argc, c->db, &refusal)) {
         return command_error(c, "ERR", "The user executing the script can't %s",
                              refusal.verdict == ACCESS_NO_COMMAND    ? "run this command or subcommand"
                              : refusal.verdict == ACCESS_NO_DATABASE ? "access a database that the command needs"

@@ -381,8 +381,7 @@ static void delete_if(struct command_context *c, const struct set_options *o)
 static void delete_since(struct command_context *c, uint32_t mark_arg)
 {
     struct since since;
-    /* The reply would claim that the key is gone, although another group may have a stream of that name. */
-    if (c->run->env.cluster.layout->streams_apart) {
+    if (c->run->env.cluster.layout->streams_apart && c->run->env.version < FEATURE_ORDERED_WRITES) {
         command_error(c, "ERR", "syntax error: DELEX has no SINCE where streams are stored apart, use WATCH and DEL");
     } else if (since_holds(c, mark_arg, &since)) {
         delete_if(c, &(struct set_options){0});
