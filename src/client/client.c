@@ -107,20 +107,6 @@ static enum synaxis_status status_of_error(slice_t reply)
     return SYNAXIS_REFUSED;
 }
 
-/* Returns a preface for the errors that a node from before cluster version 11 gives to newer calls, and "" otherwise.
- */
-static const char *upgrade_advice(slice_t error)
-{
-    static const char *const starts[] = {"-ERR unknown command 'QUEUE.LIMIT'", "-ERR unknown command 'QUEUE.STATE'",
-                                         "-ERR unknown command 'QUEUE.SCAN'", "-ERR 'FORCE' is not a message ID"};
-    for (size_t i = 0; i < sizeof starts / sizeof *starts; i++) {
-        if (error.len >= strlen(starts[i]) && memcmp(error.ptr, starts[i], strlen(starts[i])) == 0) {
-            return "ERR this call needs cluster version 11: upgrade the cluster. The server said: ";
-        }
-    }
-    return "";
-}
-
 enum synaxis_status connection_explain(const struct connection *c, enum request_kind kind, slice_t error)
 {
     const struct resp_client *resp = &c->resp;
@@ -136,7 +122,7 @@ enum synaxis_status connection_explain(const struct connection *c, enum request_
     }
     if (last.len > 0) {
         bool is_temporary = error.len == 0 || resp_client_would_retry(resp, error);
-        return fail_with_reply(is_temporary ? SYNAXIS_UNAVAILABLE : status_of_error(error), upgrade_advice(last), last);
+        return fail_with_reply(is_temporary ? SYNAXIS_UNAVAILABLE : status_of_error(error), "", last);
     }
     return client_fail(SYNAXIS_UNAVAILABLE, "no node answered in time (%u tried; the last: %s)", resp->n_endpoints,
                        resp->why);

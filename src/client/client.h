@@ -44,14 +44,13 @@ struct synaxis {
     uint32_t n_spares;
     struct routes routes;
     struct write_mark marks[ROUTE_GROUPS_MAX];
-    uint64_t watches_until_ms[2]; /* Until then SET and DEL, respectively, use WATCH because SINCE was refused. */
-    uint64_t omits_until_ms;      /* Until then, SINCE lacks the parts that the cluster has refused. */
-    int omitted_parts;            /* 1 if that is the client's name, and 2 if it is the writer's name too */
-    char name[17];                /* the name under which it writes keys; empty before the first write */
-    uint64_t epoch;               /* the number of such writes whose outcome has stayed unknown */
-    struct list fill_calls;       /* the running calls of synaxis_cache_get_or_fill() */
-    uint64_t fill_calls_begun;    /* This numbers those calls. */
-    uint64_t fill_probe_at_ms;    /* when a call with `fallback` next tries the cluster; 0 unless that is unavailable */
+    uint64_t watches_until_ms;     /* Until then, a deletion uses WATCH because DELEX was refused. */
+    uint64_t omits_epoch_until_ms; /* Until then, SINCE lacks the epoch, which the cluster has refused. */
+    char name[17];                 /* the name under which it writes keys; empty before the first write */
+    uint64_t epoch;                /* the number of such writes whose outcome has stayed unknown */
+    struct list fill_calls;        /* the running calls of synaxis_cache_get_or_fill() */
+    uint64_t fill_calls_begun;     /* This numbers those calls. */
+    uint64_t fill_probe_at_ms; /* when a call with `fallback` next tries the cluster; 0 unless that is unavailable */
     pthread_cond_t load_ended;
 };
 

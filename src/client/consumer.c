@@ -20,7 +20,6 @@ enum {
     RETRY_PAUSE_MS = 50,
     ROOM_PAUSE_MS_MAX = 1000,
     WARNING_INTERVAL_MS = 10000,
-    OMIT_PREVIOUS_MS = 60000,
 };
 
 /* Returns a string field of a message, or NULL. */
@@ -222,7 +221,7 @@ static bool begin_delivery(struct consumer *c, const struct synaxis_reply *field
     if (may_be_last) {
         read_topic(c);
     }
-    bool admitted = last_delivery_admit(c, !may_be_last ? NULL : previous != NULL ? previous : "unknown");
+    bool admitted = last_delivery_admit(c, may_be_last ? previous : NULL);
     if (admitted && w->options.time_limit_ms > 0) {
         consumer_move_time_limit(c, w->options.time_limit_ms);
     }
@@ -312,11 +311,9 @@ static enum synaxis_status consume(struct consumer *c)
     words_option(&command, "BLOCK", block_ms);
     words_option(&command, "VISIBILITY", w->options.visibility_ms);
     words_add(&command, "SHARED");
+    /* Every worker asks for this, so that a cluster that could not return its messages (KEEP) refuses it at once. */
+    words_add(&command, "PREVIOUS");
     c->asked_ms = now_ms();
-    bool asks_previous = isolates(w) && c->asked_ms >= w->previous_at_ms;
-    if (asks_previous) {
-        words_add(&command, "PREVIOUS");
-    }
     c->connection->resp.stop = &w->paused;
     enum synaxis_status status =
         connection_request(c->connection, REQUEST_ONCE, block_ms + w->client->timeout_ms, command.v, command.n, &bytes);
@@ -325,10 +322,6 @@ static enum synaxis_status consume(struct consumer *c)
         consumer_retire_name(c, w->client->timeout_ms);
     }
     c->connection->resp.stop = NULL;
-    if (status == SYNAXIS_REFUSED && asks_previous && client_failed_with("ERR")) {
-        w->previous_at_ms = now_ms() + OMIT_PREVIOUS_MS;
-        return SYNAXIS_STOPPED; /* The next request omits the option. */
-    }
     if (status != SYNAXIS_OK) {
         return status;
     }

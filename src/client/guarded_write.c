@@ -3,18 +3,17 @@
  * A node that was cut off may still execute an abandoned attempt, and so undo a later write. With the option SINCE, an
  * attempt has no effect once any other write has changed the key, so it can also be resent. The server recognises a
  * resend by the write's number. A write that other writers could starve gets an overriding mark, which only a later
- * epoch of this client invalidates (docs/internals/libraries.md, "Writing a key"). Where SINCE is refused, the write is
- * a transaction that watches the key, and is not resent. */
+ * epoch of this client invalidates (docs/internals/libraries.md, "Writing a key").
+ *
+ * Cluster version 12 knows no epochs, and may refuse DELEX with SINCE. Such a deletion is then a transaction that
+ * watches the key, and is not resent. */
 #include "client/client.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/* A transaction needs copies of its value, here and in the server. */
-enum { GUARDED_BYTES_MAX = 16 * 1024 * 1024 };
-
-/* The client tries SINCE or a part of it again this long after a refusal, in case the cluster has been upgraded. */
-enum { UNSUPPORTED_MS = 60000 };
+/* The client assumes cluster version 12 for this long after a refusal, and then tries whether it has been raised. */
+enum { VERSION_12_ASSUMED_MS = 60000 };
 
 /* After this many conflicts, the key has other writers, which could starve a conditional write. */
 enum { CONFLICTS_MAX = 2 };
@@ -87,11 +86,8 @@ static enum synaxis_status write_once(struct connection *c, const struct words *
     return a.state == ATTEMPT_UNGUARDABLE ? write_unguarded(c, w, deadline_ms) : a.status;
 }
 
-static enum synaxis_status write_watched(struct connection *c, const struct words *w, uint64_t deadline_ms)
+static enum synaxis_status delete_watched(struct connection *c, const struct words *w, uint64_t deadline_ms)
 {
-    if (w->n > 2 && w->v[2].len > GUARDED_BYTES_MAX) {
-        return write_unguarded(c, w, deadline_ms);
-    }
     enum synaxis_status status;
     do {
         status = write_once(c, w, deadline_ms);
@@ -103,8 +99,7 @@ static enum synaxis_status write_watched(struct connection *c, const struct word
 struct marked_write {
     struct write_mark mark;
     char overriding_mark[40]; /* It is empty unless the latest refusal has offered one. */
-    int omitted_parts;        /* as in struct synaxis */
-    bool overrides, done;
+    bool omits_epoch, overrides, done;
     uint64_t remembered_ms; /* After a conflict, the server knows that the write was not done within this period. */
 };
 
@@ -117,11 +112,11 @@ static enum synaxis_status write_since(struct connection *c, struct words w, uin
     const char *mark = m->overrides ? m->overriding_mark : m->mark.text[0] != '\0' ? m->mark.text : "0";
     slice_t reply;
     pthread_mutex_lock(&client->mutex);
-    int len = m->omitted_parts == 0 ? snprintf(since, sizeof since, "%s:%" PRIu64 ":", client->name, client->epoch) : 0;
+    int len = m->omits_epoch ? 0 : snprintf(since, sizeof since, "%s:%" PRIu64 ":", client->name, client->epoch);
     pthread_mutex_unlock(&client->mutex);
     snprintf(since + len, sizeof since - (size_t)len, "%s/%" PRIu64 "/%s", mark, c->writes, c->writer);
     w.v[0] = w.n == 2 ? SLICE_LIT("DELEX") : w.v[0];
-    words_text_option(&w, "SINCE", m->omitted_parts < 2 ? since : mark);
+    words_text_option(&w, "SINCE", since);
     enum synaxis_status status = connection_request(c, REQUEST_IDEMPOTENT, time_until(deadline_ms), w.v, w.n, &reply);
     if (status != SYNAXIS_OK) {
         return status;
@@ -142,6 +137,11 @@ static enum synaxis_status write_since(struct connection *c, struct words w, uin
     return SYNAXIS_OK;
 }
 
+static bool error_contains(const char *text)
+{
+    return strstr(synaxis_error(), text) != NULL;
+}
+
 /* Repeats write_since() with each new mark. On SYNAXIS_OK, the write is either done or has had no effect. */
 static enum synaxis_status write_marked(struct connection *c, const struct words *w, uint64_t deadline_ms,
                                         struct marked_write *m)
@@ -158,8 +158,8 @@ static enum synaxis_status write_marked(struct connection *c, const struct words
         m->overrides = conflicts >= CONFLICTS_MAX;
         enum synaxis_status status = write_since(c, *w, deadline_ms, m);
         in_doubt |= c->resp.maybe_executed;
-        if (status != SYNAXIS_OK && m->omitted_parts < 2 && strstr(synaxis_error(), "ERR the mark of SINCE") != NULL) {
-            m->omitted_parts++;
+        if (status != SYNAXIS_OK && !m->omits_epoch && error_contains("ERR the mark of SINCE")) {
+            m->omits_epoch = true;
         } else if (status != SYNAXIS_OK) {
             return in_doubt && status != SYNAXIS_UNKNOWN ? client_partly_done() : status;
         } else if (!m->done && in_doubt && now_ms() - began_ms >= m->remembered_ms) {
@@ -174,6 +174,30 @@ static enum synaxis_status write_marked(struct connection *c, const struct words
     return SYNAXIS_OK;
 }
 
+/* Says what to do if the server has refused the syntax of SINCE. */
+static enum synaxis_status explain_refusal(void)
+{
+    struct failure cause = *client_failure();
+    if (error_contains("ERR syntax error") || error_contains("ERR the mark of SINCE")) {
+        client_fail(SYNAXIS_REFUSED,
+                    "ERR this library needs cluster version 12: upgrade the cluster. The server said: %s", cause.text);
+        memcpy(client_failure()->code, cause.code, sizeof cause.code);
+    }
+    return SYNAXIS_REFUSED;
+}
+
+/* Deletes a key after DELEX was refused. Only a success shows that the cluster version was the reason. */
+static enum synaxis_status delete_at_version_12(struct connection *c, const struct words *w, uint64_t deadline_ms)
+{
+    enum synaxis_status status = delete_watched(c, w, deadline_ms);
+    if (status == SYNAXIS_OK) {
+        pthread_mutex_lock(&c->client->mutex);
+        c->client->watches_until_ms = now_ms() + VERSION_12_ASSUMED_MS;
+        pthread_mutex_unlock(&c->client->mutex);
+    }
+    return status;
+}
+
 static enum synaxis_status write_key(struct connection *c, const struct words *w, uint64_t deadline_ms)
 {
     struct synaxis *client = c->client;
@@ -182,33 +206,31 @@ static enum synaxis_status write_key(struct connection *c, const struct words *w
     route_of_command(w->v, w->n, &c->route);
     pthread_mutex_lock(&client->mutex);
     struct write_mark *shared = &client->marks[routes_group(&client->routes, c->route)];
-    bool watches = now < client->watches_until_ms[deletes];
-    int omitted_parts = now < client->omits_until_ms ? client->omitted_parts : 0;
-    struct marked_write m = {.mark = *shared, .omitted_parts = omitted_parts};
+    bool watches = deletes && now < client->watches_until_ms, omitted_epoch = now < client->omits_epoch_until_ms;
+    struct marked_write m = {.mark = *shared, .omits_epoch = omitted_epoch};
     if (client->name[0] == '\0') {
         random_id(client->name);
     }
     pthread_mutex_unlock(&client->mutex);
     if (watches) {
-        return write_watched(c, w, deadline_ms);
+        return delete_watched(c, w, deadline_ms);
     }
     enum synaxis_status status = write_marked(c, w, deadline_ms, &m);
-    watches = (status == SYNAXIS_REFUSED && strstr(synaxis_error(), "ERR syntax error") != NULL) ||
-              (status == SYNAXIS_DENIED && deletes && client_failed_with("NOPERM"));
     pthread_mutex_lock(&client->mutex);
     client->epoch += status == SYNAXIS_UNKNOWN;
-    if (m.omitted_parts > omitted_parts) {
-        client->omitted_parts = m.omitted_parts;
-        client->omits_until_ms = now_ms() + UNSUPPORTED_MS;
+    if (m.omits_epoch && !omitted_epoch) {
+        client->omits_epoch_until_ms = now_ms() + VERSION_12_ASSUMED_MS;
     }
-    if (watches) {
-        client->watches_until_ms[deletes] = now_ms() + UNSUPPORTED_MS;
-    } else if (status == SYNAXIS_OK) {
+    if (status == SYNAXIS_OK) {
         *shared = m.mark;
     }
     pthread_mutex_unlock(&client->mutex);
-    if (watches) {
-        return write_watched(c, w, deadline_ms);
+    if (deletes && ((status == SYNAXIS_DENIED && client_failed_with("NOPERM")) ||
+                    (status == SYNAXIS_REFUSED && error_contains("DELEX has no SINCE")))) {
+        return delete_at_version_12(c, w, deadline_ms);
+    }
+    if (status == SYNAXIS_REFUSED) {
+        return explain_refusal();
     }
     return status == SYNAXIS_OK && !m.done ? write_unguarded(c, w, deadline_ms) : status;
 }

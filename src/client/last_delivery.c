@@ -65,11 +65,10 @@ bool last_delivery_admit(struct consumer *c, const char *previous)
     pthread_mutex_lock(&w->mutex);
     uint64_t deadline_ms =
         now_ms() + (c->delivery.visibility_ms < WAIT_MS_MAX ? c->delivery.visibility_ms : WAIT_MS_MAX);
-    bool timed_out = previous != NULL && strcmp(previous, "timeout") == 0;
-    bool unknown = previous != NULL && strcmp(previous, "unknown") == 0;
-    struct message_note *note = (timed_out || unknown) && w->topic_max_deliveries > 0 ? find_note(c) : NULL;
+    bool may_have_crashed = previous != NULL && (strcmp(previous, "timeout") == 0 || strcmp(previous, "unknown") == 0);
+    struct message_note *note = may_have_crashed && w->topic_max_deliveries > 0 ? find_note(c) : NULL;
     uint64_t last_from = w->topic_max_deliveries - (w->topic_max_deliveries > MARGIN_ABOVE);
-    bool suspect = note != NULL && (timed_out || !note->failed), last = suspect && c->message.deliveries >= last_from;
+    bool suspect = note != NULL, last = suspect && c->message.deliveries >= last_from;
     bool admitted = !has_last(w, last ? EXCLUSIVE_MS : PAUSE_MS);
     if (admitted && last && has_neighbour(c, CONSUMER_SUSPECT)) {
         note->deferred_until_ms = note->deferred_until_ms != 0 ? note->deferred_until_ms : deadline_ms;

@@ -16,21 +16,14 @@ struct retired_name {
     char kept[RECEIPT_BYTES]; /* the receipt that must stay in flight, or empty */
     uint64_t left_ms;         /* when its first QUEUE.LEAVE succeeded, or 0 */
     bool answered;            /* The latest repeat has succeeded. */
-    bool lacks_keep;          /* The server has refused KEEP, as it does before cluster version 12. */
 };
 
 /* Only with KEEP does the reply wait until the name's messages are back. */
 static struct words leave_command(const struct worker *w, const struct retired_name *r)
 {
     struct words command = WORDS("QUEUE.LEAVE", w->topic, "GROUP", w->group, "CONSUMER", r->name, "KEEP", r->kept);
-    command.n -= r->lacks_keep ? 2 : r->kept[0] == '\0';
+    command.n -= r->kept[0] == '\0';
     return command;
-}
-
-/* Returns false if the name must expire instead, because leaving would return a message whose handler has run. */
-static bool may_leave(const struct retired_name *r)
-{
-    return !r->lacks_keep || r->kept[0] == '\0';
 }
 
 void consumer_retire_name(struct consumer *c, uint64_t limit_ms)
@@ -44,15 +37,9 @@ void consumer_retire_name(struct consumer *c, uint64_t limit_ms)
     memcpy(retired.name, c->name, sizeof retired.name);
     memcpy(retired.kept, c->unreported, sizeof retired.kept);
     c->unreported[0] = '\0';
-    while (may_leave(&retired)) {
-        struct words command = leave_command(w, &retired);
-        enum synaxis_status status =
-            connection_request(c->connection, REQUEST_READ, limit_ms, command.v, command.n, &reply);
-        retired.left_ms = status == SYNAXIS_OK ? now_ms() : 0;
-        if (status != SYNAXIS_REFUSED || !client_failed_with("ERR") || retired.lacks_keep) {
-            break;
-        }
-        retired.lacks_keep = true;
+    struct words command = leave_command(w, &retired);
+    if (connection_request(c->connection, REQUEST_READ, limit_ms, command.v, command.n, &reply) == SYNAXIS_OK) {
+        retired.left_ms = now_ms();
     }
     pthread_mutex_lock(&w->mutex);
     buf_append(&w->retired, &retired, sizeof retired);
@@ -63,17 +50,13 @@ void consumer_retire_name(struct consumer *c, uint64_t limit_ms)
 static void on_left(void *arg, uint32_t i, slice_t reply)
 {
     struct retired_name *r = (struct retired_name *)arg + i;
-    if (!r->lacks_keep && slice_ieq(resp_error_word(reply), "ERR")) {
-        r->lacks_keep = true;
-        return;
-    }
     r->answered = !resp_worth_retrying(reply) && !slice_ieq(resp_error_word(reply), "FULL");
     r->left_ms = r->answered && r->left_ms == 0 ? now_ms() : r->left_ms;
 }
 
 /* Repeats QUEUE.LEAVE for the retired names, and forgets those that can no longer take a message. A worker that is
- * ending repeats it only for the names that have never left. Returns true if one of them must omit KEEP. */
-static bool leave_again(struct worker *w, struct connection *connection, bool ending)
+ * ending repeats it only for the names that have never left. */
+static void leave_again(struct worker *w, struct connection *connection, bool ending)
 {
     struct buf names = {0}, commands = {0};
     pthread_mutex_lock(&w->mutex);
@@ -82,7 +65,7 @@ static bool leave_again(struct worker *w, struct connection *connection, bool en
     struct retired_name *list = (struct retired_name *)names.ptr;
     uint32_t count = 0;
     for (size_t i = 0; i < names.len / sizeof *list; i++) {
-        if (may_leave(&list[i]) && (!ending || list[i].left_ms == 0)) {
+        if (!ending || list[i].left_ms == 0) {
             struct words command = leave_command(w, &list[i]);
             resp_command(&commands, command.v, command.n);
             list[i].answered = false;
@@ -93,10 +76,8 @@ static bool leave_again(struct worker *w, struct connection *connection, bool en
     if (count > 0) {
         worker_pipeline(w, connection, UPKEEP_MS, &commands, count, on_left, list);
     }
-    bool omits_keep = false;
     pthread_mutex_lock(&w->mutex);
     for (uint32_t i = 0; i < count; i++) {
-        omits_keep |= list[i].lacks_keep && list[i].left_ms == 0;
         if (!list[i].answered || sent_ms < list[i].left_ms + LEAVE_AGAIN_MS) {
             buf_append(&w->retired, &list[i], sizeof *list);
         }
@@ -104,7 +85,6 @@ static bool leave_again(struct worker *w, struct connection *connection, bool en
     pthread_mutex_unlock(&w->mutex);
     buf_fini(&names);
     buf_fini(&commands);
-    return omits_keep;
 }
 
 /* Renews the oldest membership of a busy consumer if it is due. A failure is ignored, because it affects only the list
@@ -145,9 +125,7 @@ void *membership_run(void *arg)
         }
     }
     connection->resp.stop = NULL;
-    if (leave_again(w, connection, true)) {
-        leave_again(w, connection, true);
-    }
+    leave_again(w, connection, true);
     buf_fini(&w->retired);
     resp_client_close(&connection->resp); /* The node would keep renewing the memberships of this connection. */
     return NULL;

@@ -231,7 +231,7 @@ struct synaxis_topic_options {
     uint64_t backoff_ms, backoff_max_ms; /* SYNAXIS_NO_WAIT stands for no pause. */
     uint64_t max_age_ms, retention_bytes;
     bool spread;   /* Distributes the partitions over the Raft groups. */
-    bool colocate; /* Keeps them in one. Either option needs cluster version 12. */
+    bool colocate; /* Keeps them in one. */
     uint64_t reserved[7];
 };
 

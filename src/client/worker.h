@@ -83,7 +83,6 @@ struct worker {
     volatile sig_atomic_t paused;    /* Interrupts QUEUE.CONSUME; accessed atomically. */
     volatile sig_atomic_t ended;     /* All handler threads have ended; accessed atomically. */
     _Atomic uint64_t warn_at_ms;     /* when a full database may be logged again */
-    _Atomic uint64_t previous_at_ms; /* when the option PREVIOUS, which a node has refused, is tried again */
     struct extension_batch *batches; /* those that are running; only the calling thread uses the list */
     struct connection *membership;   /* the connection of membership_run */
 

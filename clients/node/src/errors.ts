@@ -49,10 +49,6 @@ const CLASS_OF_CODE = new Map([
   ['NOAUTH', DeniedError], ['WRONGPASS', DeniedError], ['NOPERM', DeniedError],
 ]);
 
-// A node from before cluster version 11 replies like this to limit(), state(), scan(), call() and a forced cancel().
-const TOO_OLD = /^ERR (unknown command 'QUEUE\.(LIMIT|STATE|SCAN)'|'FORCE' is not a message ID)/;
-const UPGRADE_ADVICE = 'ERR this call needs cluster version 11: upgrade the cluster. The server said: ';
-
 // EXEC wraps its refusal like this.
 const ABORTED_FOR_ROOM = /EXECABORT Transaction discarded because of: OOM /;
 // No waiting can cure a refusal that says this.
@@ -62,7 +58,7 @@ const OVERSIZED = '; the transaction is larger than that whole limit';
 export function errorFromReply(text: string): SynaxisError {
   const [code = ''] = text.split(' ', 1);
   const Class = text.startsWith('ERR max number of clients') ? UnavailableError : CLASS_OF_CODE.get(code);
-  return new (Class ?? RefusedError)(TOO_OLD.test(text) ? UPGRADE_ADVICE + text : text, code);
+  return new (Class ?? RefusedError)(text, code);
 }
 
 /** Returns true if the failure can pass without any change to the request. */

@@ -17,7 +17,7 @@ const MARGIN_ABOVE = 3;
 const NOTES_MAX = 4096;
 
 interface Note {
-  /** A handler of this worker has failed on the message, which an older server cannot say. */
+  /** A handler of this worker has failed on the message. */
   hasFailed?: boolean;
   /** From then on, its last delivery no longer avoids other suspects. */
   deferredUntil?: number;
@@ -80,8 +80,8 @@ export class LastDeliveries<T> {
   }
 
   /** Returns true if the previous delivery may have ended in a crash. */
-  private readonly isSuspect = ({ id, deliveries, previous }: Delivery<T>): boolean =>
-    deliveries > 1 && (previous === 'timeout' || (previous === 'unknown' && !this.notes.get(id)?.hasFailed));
+  private readonly isSuspect = ({ deliveries, previous }: Delivery<T>): boolean =>
+    deliveries > 1 && (previous === 'timeout' || previous === 'unknown');
 
   /** Returns true if a last delivery is waiting, or has run for less than `time`. */
   private hasLast(time: number): boolean {

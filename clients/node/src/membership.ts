@@ -1,5 +1,5 @@
 /** A worker's names in its consumer group. See docs/internals/libraries.md, "Messages that no handler began". */
-import { ignore, isRefusal, isTransient, lacksRoom } from './errors';
+import { ignore, isTransient, lacksRoom } from './errors';
 import type { Group } from './group';
 import { consumerName } from './protocol';
 import { request, type RequestOptions } from './request';
@@ -18,8 +18,8 @@ export const ownConnection = (timeout: number): RequestOptions => ({ lane: 'wait
 
 export interface Consumer {
   readonly name: string;
-  /** This maps the receipt of each unsettled delivery to a promise of its settlement. */
-  readonly deliveries: Map<string, Promise<void>>;
+  /** These are the receipts of the unsettled deliveries. */
+  readonly deliveries: Set<string>;
   /** The handlers of these receipts have run, but their reports have failed. They must time out, so that they count. */
   readonly unreported: string[];
   isUsed: boolean;
@@ -66,30 +66,22 @@ export class Membership {
   }
 
   private newConsumer(): Consumer {
-    return { name: consumerName(this.group.cluster.clientName), deliveries: new Map(), unreported: [], isUsed: false };
+    return { name: consumerName(this.group.cluster.clientName), deliveries: new Set(), unreported: [], isUsed: false };
   }
 
   /** Repeats QUEUE.LEAVE until no abandoned request can take further messages. It never rejects. */
   private async leave(consumer: Consumer, onAttempt: () => void): Promise<void> {
     const { group, ending: { signal } } = this;
-    let mayKeep = true;
     let firstLeftAt = Infinity;
     do {
       const sentAt = now();
-      const keep = mayKeep ? ['KEEP', ...consumer.deliveries.keys(), ...consumer.unreported] : [];
+      const keep = ['KEEP', ...consumer.deliveries, ...consumer.unreported];
       const command = [...group.command('QUEUE.LEAVE', 'CONSUMER', consumer.name), ...keep];
       try {
         await request(group.cluster, 'read', command, ownConnection(LEAVE_TIMEOUT));
         if (sentAt >= firstLeftAt + WITHDRAWAL_TIME) return;
         firstLeftAt = Math.min(firstLeftAt, now());
       } catch (error) {
-        if (mayKeep && isRefusal(error, 'ERR')) { // The cluster version is below 12.
-          mayKeep = false;
-          onAttempt();
-          await Promise.all(consumer.deliveries.values());
-          if (consumer.unreported.length > 0) return; // Leaving would return those messages too.
-          continue;
-        }
         if (!isTransient(error) && !lacksRoom(error)) return; // The membership and its deliveries then expire.
       } finally {
         onAttempt();

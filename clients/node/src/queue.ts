@@ -19,7 +19,7 @@ import { Worker, type WorkOptions } from './worker';
 
 const COUNT_MAX = 10_000;
 const SCAN_COUNT = 1000;
-const REDRIVE_ALL = 2 ** 32 - 1; // Without COUNT, servers before 0.9.0 stop at COUNT_MAX in each Raft group.
+const REDRIVE_ALL = 2 ** 32 - 1;
 
 /** The server's defaults apply to the options that are omitted. */
 export interface TopicOptions extends Abortable {
@@ -74,7 +74,7 @@ export interface DeadMessage {
   deliveries: number;
 }
 
-/** A dead letter as it is listed. A server before 0.9.0 leaves both of these fields empty. */
+/** A dead letter as it is listed. */
 export interface ListedDeadMessage extends DeadMessage, FailureText {
   headers: Record<string, string>;
   cursor: string;

@@ -12,7 +12,7 @@ import { now } from './time';
 
 const FIRST_SURVEY_DELAY = 1000;
 const SURVEY_INTERVAL = 2000;
-const UNSUPPORTED_INTERVAL = 60_000; // applies at a gateway, under PBFT, and at an older server
+const UNSUPPORTED_INTERVAL = 60_000; // applies at a gateway and under PBFT
 const SURVEY_TIMEOUT = 700;
 const AVOID_TIME = 5000; // how long a node that has failed is not used as a leader
 const SLOTS = 16384;

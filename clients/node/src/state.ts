@@ -51,7 +51,7 @@ export function asMessageState(reply?: Reply): MessageState {
   };
 }
 
-/** Converts the reply to QUEUE.LAG, which has no limits before cluster version 11. */
+/** Converts the reply to QUEUE.LAG. */
 export function asCounts(reply: Reply): Counts {
   const fields = asFields(reply);
   return {

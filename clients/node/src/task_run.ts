@@ -195,7 +195,7 @@ export class Run implements RunningJob, Policy {
     }
     if (!(error instanceof RefusedError) || error.code !== 'CROSSGROUP') return error;
     return new RefusedError(`CROSSGROUP the queue '${this.queue}' is not in the Raft group of its records or its ` +
-      'chained jobs: let Tasks create the queues at cluster version 12, or give them one hash tag, as in ' +
+      'chained jobs: let Tasks create the queues, or give them one hash tag, as in ' +
       `{shop}tasks. The server said: ${error.message}`, error.code);
   }
 

@@ -34,12 +34,10 @@ interface Session {
 }
 
 /** Creates a topic, unless it exists or the user may only use it. */
-async function createTopic(client: Client, topic: string, ...placement: string[]): Promise<Queue> {
+async function createTopic(client: Client, topic: string): Promise<Queue> {
   try {
-    await client.command(['QUEUE.CREATE', topic, ...TOPIC_OPTIONS, ...placement], { idempotent: true });
+    await client.command(['QUEUE.CREATE', topic, ...TOPIC_OPTIONS, 'COLOCATE'], { idempotent: true });
   } catch (error) {
-    // Before cluster version 12, only a hash tag keeps a topic with its keys.
-    if (hasCode(error, 'ERR') && placement.length > 0) return createTopic(client, topic);
     if (!hasCode(error, 'TOPICEXISTS', 'NOPERM')) throw error;
   }
   return client.queue(topic).withGroup(TASK_GROUP);
@@ -123,7 +121,7 @@ export class Tasks {
     const { client, queues } = this.#open();
     let queue = queues.get(nonEmpty('queue', name));
     if (!queue) {
-      queues.set(name, (queue = createTopic(client, name, 'COLOCATE')));
+      queues.set(name, (queue = createTopic(client, name)));
       queue.catch(() => queues.delete(name));
     }
     return queue;

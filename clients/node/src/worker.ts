@@ -22,7 +22,6 @@ import { at, DAY, longerPause, nextTurn, now, onAbort, pause, RETRY_PAUSE, watch
 const CONCURRENCY_MAX = 10_000;
 const ABANDONED_MAX = 64;
 const BLOCK_TIME = 20_000;
-const OLD_SERVER_TIME = 60_000; // how long PREVIOUS is omitted after a server has refused it
 // A worker continues after these errors. The next QUEUE.CONSUME creates a deleted topic or consumer group again.
 const PASSING_CODES = ['STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP'];
 
@@ -72,7 +71,6 @@ export class Worker<T> {
   private abandoned = 0;
   private joinAt = now() + JOIN_INTERVAL;
   private overdueCheckedAt = -Infinity;
-  private previousRefusedAt = -Infinity;
   private lastError: unknown;
   private failure: { error: unknown } | undefined;
   private wake: () => void = ignore;
@@ -103,8 +101,6 @@ export class Worker<T> {
     const { signal } = this.stopping;
     let delay = RETRY_PAUSE;
     while (!signal.aborted) {
-      // Without KEEP, a name with an unreported delivery could never return any other message.
-      if (this.membership.current.unreported.length > 0) void this.membership.retire();
       try {
         await (this.idle > 0 ? this.receive() : this.stayMember());
         delay = RETRY_PAUSE;
@@ -193,16 +189,13 @@ export class Worker<T> {
   private readonly consume = async (link: Link): Promise<Reply> => {
     const { group, idle, membership: { current: consumer } } = this;
     if (idle <= 0) return null; // Acknowledgements that were counted on are waiting for another connection.
-    const asksPrevious = this.isolates && now() >= this.previousRefusedAt + OLD_SERVER_TIME;
+    // Every worker asks for PREVIOUS, so that a cluster that could not return its messages (KEEP) refuses it at once.
     // The server overlaps this command with QUEUE.ACK only if it has both BLOCK and SHARED.
     const command = group.command('QUEUE.CONSUME', 'CONSUMER', consumer.name, 'COUNT', idle, 'BLOCK', BLOCK_TIME,
-      ...option('VISIBILITY', this.visibility), 'SHARED', ...(asksPrevious ? ['PREVIOUS'] : []));
+      ...option('VISIBILITY', this.visibility), 'SHARED', 'PREVIOUS');
     consumer.isUsed = true;
     group.sendAcknowledgements(link);
-    const replies = await link.send([command.map(encode)]);
-    if (!asksPrevious || !isRefusal(replies[0], 'ERR')) return onlyReply(replies);
-    this.previousRefusedAt = now();
-    return null;
+    return onlyReply(await link.send([command.map(encode)]));
   };
 
   private start(delivery: Delivery<T>, consumer: Consumer): void {
@@ -212,14 +205,14 @@ export class Worker<T> {
       this.running.delete(delivery);
       this.wake();
     };
-    const reported = this.process(delivery, freePlace).then(() => {
+    consumer.deliveries.add(delivery.receipt);
+    void this.process(delivery, freePlace).then(() => {
       this.lastDeliveries.noteReported(delivery);
       consumer.deliveries.delete(delivery.receipt);
       if (delivery.isUnreported) noteUnreported(consumer, delivery.receipt);
       this.unreported--;
       freePlace();
     });
-    consumer.deliveries.set(delivery.receipt, reported);
   }
 
   private async process(delivery: Delivery<T>, onAckSent: () => void): Promise<void> {

@@ -14,9 +14,10 @@ import { now } from './time';
 
 const FIRST_MARK = '0';
 const CONFLICTS_MAX = 2;
-const UNSUPPORTED_TIME = 60_000; // how long SINCE, or a part of it, is not tried again after it was refused
+// After a refusal, the client waits this long to try whether the cluster version has been raised.
+const VERSION_12_ASSUMED_TIME = 60_000;
+const UPGRADE_ADVICE = 'ERR this library needs cluster version 12: upgrade the cluster. The server said: ';
 const PIPELINED_LENGTH_MAX = 1 << 20; // A larger value would hold up the writes behind it.
-const WATCHED_BYTES_MAX = 16 << 20; // A transaction needs copies of its value in the server.
 
 /** A name under which writes are numbered. Each write must end before the next begins. */
 interface Series {
@@ -24,10 +25,17 @@ interface Series {
   writes: number;
 }
 
+/** Says what to do if the server has refused the syntax of SINCE. Returns any other error as it is. */
+function withAdvice(error: unknown): unknown {
+  const isTooOld = error instanceof RefusedError && /^ERR (syntax error|the mark of SINCE)/.test(error.message);
+  return isTooOld ? new RefusedError(UPGRADE_ADVICE + error.message, error.code) : error;
+}
+
 export class Writer {
   /** This holds the latest position in each Raft group's log that a write has returned. */
   private readonly marks = new Map<number | undefined, string>();
-  private readonly unsupportedUntil = { SET: -Infinity, DELEX: -Infinity, client: -Infinity, writer: -Infinity };
+  private watchUntil = -Infinity;
+  private omitEpochUntil = -Infinity;
   private readonly idleSeries: Series[] = [];
   private readonly name = randomId();
   /** This counts the writes that were given up while an attempt could still arrive. */
@@ -40,26 +48,25 @@ export class Writer {
     const { cluster } = this;
     const began = now();
     const deadline = began + cluster.timeout;
-    const name = command[0] === 'SET' ? 'SET' : 'DELEX';
-    let hasSince = began >= this.unsupportedUntil[name];
+    const deletes = command[0] !== 'SET';
+    let watches = deletes && began < this.watchUntil;
     const series = this.idleSeries.pop() ?? { name: randomId(), writes: 0 };
-    const suffix = began >= this.unsupportedUntil.writer ? `/${++series.writes}/${series.name}` : '';
+    const conditional = deletes ? ['DELEX', ...command.slice(1)] : command;
     try {
-      if (hasSince && await this.writeSince([name, ...command.slice(1)], suffix, began, signal)) return;
+      if (!watches && await this.writeSince(conditional, `/${++series.writes}/${series.name}`, began, signal)) return;
     } catch (error) {
       if (error instanceof UnknownOutcomeError || signal?.aborted) this.epoch++;
-      const isOldCluster = error instanceof RefusedError && error.message.startsWith('ERR syntax error');
       // An unknown outcome can have the same code, and must not be followed by another attempt.
-      const lacksDelex = name === 'DELEX' && error instanceof DeniedError && error.code === 'NOPERM';
-      if (!isOldCluster && !lacksDelex) throw error;
-      this.unsupportedUntil[name] = now() + UNSUPPORTED_TIME;
-      hasSince = false;
+      watches = deletes && ((error instanceof DeniedError && error.code === 'NOPERM') ||
+        (error instanceof RefusedError && error.message.includes('DELEX has no SINCE')));
+      if (!watches) throw withAdvice(error);
     } finally {
       this.idleSeries.push(series);
     }
     const options = (): RequestOptions => ({ lane: 'exclusive', timeout: deadline - now(), signal });
-    if (!hasSince && await this.writeWatched(command, options())) return;
-    await request(cluster, 'once', command, options());
+    if (!watches || !await this.deleteWatched(command, options())) await request(cluster, 'once', command, options());
+    // Only this success shows that the cluster version was the reason why DELEX was refused.
+    if (watches && now() >= this.watchUntil) this.watchUntil = now() + VERSION_12_ASSUMED_TIME;
   }
 
   /** Returns false if nothing was done, because the key kept changing. */
@@ -70,7 +77,7 @@ export class Writer {
     const group = cluster.router.groupOf(command);
     const lane = (command[2]?.length ?? 0) > PIPELINED_LENGTH_MAX ? 'exclusive' : 'writes';
     let mark = this.marks.get(group) ?? this.marks.get(undefined) ?? FIRST_MARK; // Groups are unknown at first.
-    let namesClient = began >= this.unsupportedUntil.client && suffix !== '';
+    let namesClient = began >= this.omitEpochUntil;
     let overridingMark: string | undefined;
     for (let conflicts = 0; conflicts < CONFLICTS_MAX || overridingMark !== undefined;) {
       if (conflicts > CONFLICTS_MAX && now() >= began + cluster.timeout) {
@@ -83,13 +90,13 @@ export class Writer {
         const send = (): Promise<Reply[]> =>
           link.send([[...command, 'SINCE', `${namesClient ? `${this.name}:${this.epoch}:` : ''}${chosen}${suffix}`]]);
         let replies = await send();
-        while (suffix && replies[0] instanceof RefusedError && replies[0].message.startsWith('ERR the mark of SINCE')) {
-          this.unsupportedUntil[namesClient ? 'client' : 'writer'] = now() + UNSUPPORTED_TIME;
-          if (!namesClient) suffix = '';
+        const [first] = replies;
+        if (namesClient && first instanceof RefusedError && first.message.startsWith('ERR the mark of SINCE')) {
+          this.omitEpochUntil = now() + VERSION_12_ASSUMED_TIME;
           namesClient = false;
           replies = await send();
         }
-        const [done, newMark, remembered = 0, offered] = asList(onlyReply(replies));
+        const [done, newMark, remembered, offered] = asList(onlyReply(replies));
         overridingMark = offered === undefined ? undefined : asText(offered);
         this.marks.set(group, (mark = asText(newMark)));
         if (asNumber(done) === 1) return true;
@@ -103,9 +110,8 @@ export class Writer {
     return false;
   }
 
-  /** Uses WATCH, for a cluster at version 10. Returns false if nothing was done. */
-  private async writeWatched(command: Argument[], options: RequestOptions): Promise<boolean> {
-    if (command.some((argument) => Buffer.byteLength(argument) > WATCHED_BYTES_MAX)) return false;
+  /** Uses WATCH, where cluster version 12 refuses DELEX. Returns false if nothing was done. */
+  private async deleteWatched(command: Argument[], options: RequestOptions): Promise<boolean> {
     return exchange(this.cluster, 'once', command, options, async (link) => {
       const replies = await transact(link, [command], command[1]).catch((error: unknown) => {
         if (hasCode(error, 'NOPERM', 'EXECABORT')) return null;

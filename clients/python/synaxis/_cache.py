@@ -14,7 +14,8 @@ from ._protocol import Command, Value, encode, random_id
 from ._time import Duration, milliseconds, now, seconds
 
 CONFLICTS_MAX = 2  # After these, the key has other writers, which could starve a conditional write.
-UNSUPPORTED_TIME = 60  # how long SINCE, or a part of it, is not tried again after the cluster has refused it
+VERSION_12_ASSUMED_TIME = 60  # After a refusal, the client waits this long to try whether the version has been raised.
+UPGRADE_ADVICE = 'ERR this library needs cluster version 12: upgrade the cluster. The server said: '
 
 
 def _ttl_option(ttl: Duration | None) -> Command:
@@ -43,8 +44,7 @@ class Cache:
         self._cluster = cluster
         self._fills: dict[Process, Fills] = {}  # The child of a fork must not wait for the loads of its parent.
         self._marks: dict[int | None, bytes] = {}  # This has the log position that each Raft group last reported.
-        self._watch_until: dict[Value, float] = {}  # by command
-        self._unnamed_until = self._unnumbered_until = -math.inf
+        self._watch_until = self._omit_epoch_until = -math.inf
         self._senders: dict[Process, _Sender] = {}  # The child of a fork needs its own.
 
     async def get(self, key: str) -> bytes | None:
@@ -97,20 +97,21 @@ class Cache:
                 raise
             if kind:
                 await channel.request(kind, [plain, *arguments], timeout=deadline - now())
+            # Only this success shows that the cluster version was the reason why DELEX was refused.
+            if kind is Kind.GUARDED and now() >= self._watch_until:
+                self._watch_until = now() + VERSION_12_ASSUMED_TIME
         sender.idle_writers.append(writer)
         await cluster.runtime.wait_to_resume()
 
     async def _write_since(self, channel: Channel, command: Command, sender: _Sender, suffix: bytes,
                            deadline: float) -> Kind | None:
         """Tries a write with the option SINCE. Returns None if it is done, or else how to send it without."""
-        began, conflicts = now(), 0
-        if began < self._watch_until.get(command[0], -math.inf):
+        began, conflicts, deletes = now(), 0, command[0] == b'DELEX'
+        if deletes and began < self._watch_until:
             return Kind.GUARDED
-        if began < self._unnumbered_until:
-            suffix = b''
         group = self._cluster.group('keys', command[1])
         mark = self._marks.get(group, self._marks.get(None, b'0'))
-        is_named = bool(suffix) and began >= self._unnamed_until
+        is_named = began >= self._omit_epoch_until
         while conflicts <= CONFLICTS_MAX or now() < deadline:
             prefix = b'%b:%d:' % (sender.name, sender.epoch) if is_named else b''
             try:
@@ -118,20 +119,17 @@ class Cache:
                                               timeout=deadline - now())
             except (DeniedError, RefusedError, UnknownOutcomeError) as error:
                 if is_named and 'ERR the mark of SINCE' in str(error):
-                    is_named, self._unnamed_until = False, now() + UNSUPPORTED_TIME
+                    is_named, self._omit_epoch_until = False, now() + VERSION_12_ASSUMED_TIME
                     continue
-                if suffix and 'ERR the mark of SINCE' in str(error):
-                    suffix, self._unnumbered_until = b'', now() + UNSUPPORTED_TIME
-                    continue
-                lacks_delex = command[0] == b'DELEX' and error.code == 'NOPERM'
-                if channel.in_doubt or not (lacks_delex or str(error).startswith('ERR syntax error')):
-                    raise
-                self._watch_until[command[0]] = now() + UNSUPPORTED_TIME
-                return Kind.GUARDED
+                if deletes and not channel.in_doubt and (error.code == 'NOPERM' or 'DELEX has no SINCE' in str(error)):
+                    return Kind.GUARDED
+                if str(error).startswith(('ERR syntax error', 'ERR the mark of SINCE')):
+                    raise RefusedError(f'{UPGRADE_ADVICE}{error}', error.code) from None
+                raise
             self._marks[group] = mark = reply[1]
             if reply[0]:
                 return None
-            remembered_ms = reply[2] if len(reply) > 2 else 0  # The write was not done within this period.
+            remembered_ms = reply[2]  # The write was not done within this period.
             if channel.in_doubt and milliseconds(now() - began) >= remembered_ms:
                 raise UnknownOutcomeError(
                     'the request may or may not have been executed: its reply was lost, and the key has changed')

@@ -19,8 +19,6 @@ OnReply: TypeAlias = Callable[[int, Any], None]
 RETRY_PAUSE = 0.05
 # A node that has received a large command may be too busy with it to answer a health check.
 PROCESSED_BYTES_PER_SECOND = 32 << 20
-# A transaction needs copies of its value in the server.
-GUARDED_BYTES_MAX = 16 << 20
 # Tasks share a connection for each of these commands, because the server runs their repetitions concurrently.
 _SHARED_COMMANDS = frozenset({b'GET', b'SET', b'DEL', b'DELEX', b'LOCK.ACQUIRE', b'LOCK.RELEASE', b'CACHE.LEASE',
                               b'QUEUE.PUBLISH', b'QUEUE.PUBLISHBATCH', b'QUEUE.ACK', b'QUEUE.NACK'})
@@ -32,7 +30,7 @@ class Kind(enum.Enum):
     IDEMPOTENT = enum.auto()  # It is resent.
     ONCE = enum.auto()  # It is not resent.
     MARKED = enum.auto()  # It is resent. It has the option SINCE, which lets only one attempt take effect.
-    GUARDED = enum.auto()  # It is not resent. It writes the key that is its first argument, which WATCH guards.
+    GUARDED = enum.auto()  # It is not resent. It is a DEL that WATCH guards, for cluster version 12.
     BATCH = enum.auto()  # It is resent, also if its reply is an array with a transient error.
     PIPELINE = enum.auto()  # Its commands are like READ. It returns their replies, including lasting errors.
     SERIES = enum.auto()  # Its commands are like ONCE. It returns the last one's reply.
@@ -208,7 +206,7 @@ class _Request:
         """Makes one attempt at a request that consists of several commands."""
         if self._kind is Kind.TRANSACTION:
             return await self._transaction()
-        if self._kind is Kind.GUARDED and self._size <= GUARDED_BYTES_MAX and (results := await self._try_guarded()):
+        if self._kind is Kind.GUARDED and (results := await self._try_guarded()):
             return results[0]
         connection = await self._connect()
         self.sent = True
@@ -245,9 +243,9 @@ class _Request:
         return channel.connection
 
     async def _try_guarded(self) -> list[Any] | None:
-        """Sends a write in a transaction that watches its key, and returns the reply to EXEC.
+        """Sends a DEL in a transaction that watches its key, and returns the reply to EXEC.
 
-        SET and DEL have no IDEM id, and a node that was cut off may still execute an attempt that was abandoned. With
+        DEL has no IDEM id, and a node that was cut off may still execute an attempt that was abandoned. With
         WATCH, that attempt cannot undo a later write. None means that the write must be sent without a guard: the user
         may not use transactions, or the key has other writers, which could starve one.
         """

@@ -29,7 +29,6 @@ GATHER_TIME = 0.002  # how long a request may wait for further handlers to end
 SHARED_ACK_AGE_MAX = 1.0
 FIRST_EXTEND_DELAY = 0.5  # how long a handler runs before a delivery of unknown age is extended
 PAUSE_MAX = 1.0  # the longest pause between errors
-OLD_SERVER_TIME = 60.0  # how long PREVIOUS is omitted after a server has refused it
 TOPIC_BYTES_MAX, GROUP_BYTES_MAX = 1024, 128  # A longer name gets LIMIT, which no waiting can cure.
 
 
@@ -51,7 +50,7 @@ class Consumer:
         self._latest: set[Delivery] = set()  # These are from the latest reply, and still occupy a slot.
         self._is_about_to_ask = False  # The consumer sends its next request as soon as a slot is idle.
         self._is_flush_planned = False
-        self._acknowledged_at = self._previous_refused_at = -math.inf
+        self._acknowledged_at = -math.inf
         self._changed, self._latest_ended = runtime.event(), runtime.event()
 
     async def run(self) -> None:
@@ -131,8 +130,6 @@ class Consumer:
     async def _fill_slots(self) -> None:
         """Starts the handlers of one reply, or waits for a change if the consumer may not ask for messages."""
         isolation = self._worker.isolation
-        if self.membership.current.unreported:  # Without KEEP, that name could never return any other message.
-            await self.membership.retire(self._channel)
         with self._mutex:
             self._changed = self._runtime.event()
             abandoned = len(self._abandoned)
@@ -191,19 +188,14 @@ class Consumer:
         """Waits for at most `count` messages, and returns the delivery and the fields of each."""
         worker, member, asked_at = self._worker, self.membership.current, now()
         options: Command = ['VISIBILITY', milliseconds(worker.given_visibility)] if worker.given_visibility else []
-        asks_previous = worker.isolates and asked_at >= self._previous_refused_at + OLD_SERVER_TIME
+        # Every worker asks for PREVIOUS, so that a cluster that could not return its messages (KEEP) refuses it at once.
         command = worker.command('QUEUE.CONSUME', 'CONSUMER', member.name, 'COUNT', count, 'BLOCK', milliseconds(BLOCK_TIME),
-                                 *options, 'SHARED', *(['PREVIOUS'] if asks_previous else []))
+                                 *options, 'SHARED', 'PREVIOUS')
         member.is_used, member.join_at = True, math.inf
         try:
             reply = await self._ask(command, finished)
         except (UnknownOutcomeError, StoppedError):
             await self.membership.retire(self._channel)
-            return []
-        except Error as error:
-            if error.code != 'ERR' or not asks_previous:
-                raise
-            self._previous_refused_at = now()
             return []
         finally:
             if member.deliveries:
@@ -228,7 +220,7 @@ class Consumer:
         if worker.given_visibility:
             extend_at = max(extend_at, asked_at + extension_interval(visibility))
         deliveries = [Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
-                               extend_at, fields['deliveries'], fields.get('previous', b'unknown')) for fields in messages]
+                               extend_at, fields['deliveries'], fields.get('previous')) for fields in messages]
         worker.admit(deliveries, messages)
         with self._mutex:
             self.deliveries.update(dict.fromkeys(deliveries, member))

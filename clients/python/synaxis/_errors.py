@@ -86,9 +86,6 @@ TRANSIENT = (UnavailableError, UnknownOutcomeError)
 _PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP')
 _ABORTED_FOR_ROOM = 'EXECABORT Transaction discarded because of: OOM '  # the reply to EXEC
 _OVERSIZED = '; the transaction is larger than that whole limit'  # No waiting can cure this refusal.
-# A node from before cluster version 11 replies like this to limit(), state(), scan(), call() and a forced cancel().
-_TOO_OLD = ("ERR unknown command 'QUEUE.LIMIT'", "ERR unknown command 'QUEUE.STATE'", "ERR unknown command 'QUEUE.SCAN'",
-            "ERR 'FORCE' is not a message ID")
 
 
 def may_pass(error: Error) -> bool:
@@ -106,6 +103,4 @@ def lacks_room(error: BaseException) -> bool:
 def error_from_reply(text: str) -> Error:
     """Returns the exception for an error reply."""
     code = text.partition(' ')[0]
-    if text.startswith(_TOO_OLD):
-        text = f'ERR this call needs cluster version 11: upgrade the cluster. The server said: {text}'
     return _CLASS_OF_CODE.get(code, RefusedError)(text, code)

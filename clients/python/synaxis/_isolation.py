@@ -63,7 +63,7 @@ class Isolation:
             self._requests -= 1
 
     def note_failure(self, delivery: Delivery) -> None:
-        """Records that a message has failed without a crash, in case the server is too old to say so."""
+        """Records that a message has failed here, after which excuse_once() no longer excuses it."""
         with self._mutex:
             _remember(self._failed, delivery.id)
 
@@ -82,8 +82,7 @@ class Isolation:
                 self._held.add(delivery)
                 limit = delivery.number_max or max_deliveries
                 last_from = limit - 1 if limit > MARGIN_ABOVE else limit
-                is_unexplained = delivery.previous == b'unknown' and delivery.id not in self._failed
-                is_suspect = delivery.number > 1 and (delivery.previous == b'timeout' or is_unexplained)
+                is_suspect = delivery.number > 1 and delivery.previous in (b'timeout', b'unknown')
                 is_last = is_suspect and delivery.number >= last_from > 0
                 if self.is_paused or (is_last and self._must_postpone(delivery)):
                     delivery.is_excused = True

@@ -37,7 +37,6 @@ class Member:
     # The handlers of these receipts have run, but the server was not told. Returning them would hide that attempt.
     unreported: collections.deque[bytes] = field(default_factory=lambda: collections.deque(maxlen=UNREPORTED_MAX))
     is_used: bool = False
-    may_keep: bool = True  # The server has not refused KEEP.
     has_left: bool = False
     join_at: float = math.inf
     first_left_at: float = math.inf
@@ -63,7 +62,7 @@ class Membership:
         if now() >= member.join_at and not worker.is_cancelled:
             member.join_at = now() + JOIN_INTERVAL
             worker.spawn_or_run(functools.partial(self._join, member), 'synaxis-join')
-        if now() >= self._leave_at and not self._is_leaving and (members := self._able_to_leave()):
+        if now() >= self._leave_at and not self._is_leaving and (members := self._still_leaving()):
             self._is_leaving = True
             worker.spawn_or_run(functools.partial(self._leave_in_background, members), 'synaxis-leave')
 
@@ -78,11 +77,11 @@ class Membership:
 
     async def end(self, channel: Channel) -> None:
         """Makes all names leave. Their deliveries are settled."""
-        members, self._retired = [*self._able_to_leave(), self.current], []
+        members, self._retired = [*self._still_leaving(), self.current], []
         await self._leave(channel, [member for member in members if member.is_used])
 
-    def _able_to_leave(self) -> list[Member]:
-        return [member for member in self._retired if not member.has_left and (member.may_keep or not member.kept_receipts())]
+    def _still_leaving(self) -> list[Member]:
+        return [member for member in self._retired if not member.has_left]
 
     async def _join(self, member: Member) -> None:
         """Keeps a busy consumer listed. Its deliveries do not depend on that, so a failure is ignored."""
@@ -98,27 +97,22 @@ class Membership:
             self._leave_at, self._is_leaving = now() + LEAVE_INTERVAL, False
 
     def _leave_command(self, member: Member) -> Command:
-        keep: Command = ['KEEP', *member.kept_receipts()] if member.may_keep else []
-        return self._worker.command('QUEUE.LEAVE', 'CONSUMER', member.name, *keep)
+        return self._worker.command('QUEUE.LEAVE', 'CONSUMER', member.name, 'KEEP', *member.kept_receipts())
 
     async def _leave(self, channel: Channel, members: list[Member], stop: Stop | None = None) -> None:
         """Makes one attempt to leave under these names."""
-        while members:
-            sent_at, commands = now(), [*map(self._leave_command, members)]
-            try:
-                replies = await channel.request(Kind.PIPELINE, *commands, timeout=LEAVE_TIMEOUT, stop=stop)
-            except Error as error:
-                log.info('the consumer %s could not leave: %s', members[0].name, error)
-                return
-            refused = []
-            for member, reply in zip(members, replies):
-                if not isinstance(reply, Error):
-                    member.first_left_at = min(member.first_left_at, now())
-                    member.has_left = sent_at >= member.first_left_at + WITHDRAWAL_TIME
-                elif reply.code == 'ERR' and member.may_keep:
-                    member.may_keep = False
-                    refused.append(member)
-                elif not lacks_room(reply):
-                    member.has_left = True
-                    log.info('the consumer %s could not leave, and will expire: %s', member.name, reply)
-            members = [member for member in refused if not member.kept_receipts()]
+        if not members:
+            return
+        sent_at, commands = now(), [*map(self._leave_command, members)]
+        try:
+            replies = await channel.request(Kind.PIPELINE, *commands, timeout=LEAVE_TIMEOUT, stop=stop)
+        except Error as error:
+            log.info('the consumer %s could not leave: %s', members[0].name, error)
+            return
+        for member, reply in zip(members, replies):
+            if not isinstance(reply, Error):
+                member.first_left_at = min(member.first_left_at, now())
+                member.has_left = sent_at >= member.first_left_at + WITHDRAWAL_TIME
+            elif not lacks_room(reply):
+                member.has_left = True
+                log.info('the consumer %s could not leave, and will expire: %s', member.name, reply)

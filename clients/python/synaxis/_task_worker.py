@@ -110,7 +110,7 @@ class TaskWorker(Worker):
         if error.code != 'CROSSGROUP':
             return error
         return type(error)(f'CROSSGROUP the topic {self.topic!r} is not in the Raft group of its records: use a queue '
-                           'that Tasks creates at cluster version 12, or one with a hash tag, as in {shop}tasks. '
+                           'that Tasks creates, or one with a hash tag, as in {shop}tasks. '
                            f'The server said: {error}', error.code)
 
     async def _invoke(self, fields: dict[str, Any], delivery: Delivery) -> tuple[object, BaseException | None]:

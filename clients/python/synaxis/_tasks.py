@@ -154,12 +154,7 @@ class Tasks:
         """Creates a missing queue as tasks need it, and returns it. Its default consumer group is 'tasks'."""
         topic, client, created = name or self._defaults.queue, self.client, self._created
         if topic not in created:
-            try:
-                _create_topic(client, topic, 'COLOCATE')
-            except Error as error:
-                if error.code != 'ERR':
-                    raise
-                _create_topic(client, topic)  # Before cluster version 12, only a hash tag keeps a topic with its keys.
+            _create_topic(client, topic)
             created.add(topic)
         return _TaskQueue(client._cluster, topic)
 
@@ -203,10 +198,10 @@ def _origin(function: object) -> str:
     return f"{getattr(function, '__module__', '')}.{getattr(function, '__qualname__', '')}"
 
 
-def _create_topic(client: Client, topic: str, *placement: str) -> None:
+def _create_topic(client: Client, topic: str) -> None:
     """Creates a topic, unless it exists or the user may only use it."""
     try:
-        client.command('QUEUE.CREATE', topic, *_TOPIC_OPTIONS, *placement, idempotent=True)
+        client.command('QUEUE.CREATE', topic, *_TOPIC_OPTIONS, 'COLOCATE', idempotent=True)
     except Error as error:
         if error.code not in ('TOPICEXISTS', 'NOPERM'):
             raise

@@ -304,17 +304,6 @@ def test_an_abandoned_attempt_does_not_undo_a_later_write():
                 assert client.cmd('GET', 'k') == 'new'
 
 
-def test_a_write_succeeds_although_another_client_writes_its_key():
-    with single_node() as (node, client), PausingRelay(node.resp, [b'watch']) as relay, Driver(relay) as app:
-        client.cmd('ACL', 'SETUSER', 'default', '-delex')
-        app.send('delete k')
-        wait_for('WATCH', lambda: relay.paused.is_set() and 'cmd=watch' in client.cmd('CLIENT', 'LIST') and blocked(node) == 0)
-        client.cmd('SET', 'k', 'other')
-        relay.resumed.set()
-        app.result()
-        assert client.cmd('GET', 'k') is None
-
-
 def test_users():
     with single_node(env={'REQUIREPASS': 'of the default user'}) as (node, client), Driver() as app:
         client.cmd('ACL', 'SETUSER', 'ann', 'on', '>secret', '~ann:*', '+get', '+set')

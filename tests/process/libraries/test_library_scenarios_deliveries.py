@@ -2,7 +2,7 @@
 import contextlib
 import time
 
-from harness import CALM, Cluster, cluster_version, needs_raft, released, wait_for, wait_raised
+from harness import wait_for
 from libraries.scenarios.drivers import APIS, LONG
 from libraries.scenarios.stage import GROUP, SHORT, happens, on_every_api, play, steady_node
 from resp import RespError
@@ -355,70 +355,3 @@ def test_a_group_of_errors_counts_as_its_most_severe_member():
 
     with steady_node() as (node, _):
         play(scenario, node, apis=WITH_EXCEPTIONS)
-
-
-def work_without_the_newest_options(stage):
-    """A lost reply costs no delivery, and every failure that the worker has not seen counts as a possible crash."""
-    worker, long = start_long_job(stage)
-    reply = stage.relay.hold_reply('QUEUE.CONSUME')
-    stage.publish('unstarted')
-    reply.lose()
-    wait_for('an attempt to leave', lambda: stage.relay.sent('QUEUE.LEAVE'))
-    finish(stage, long)
-    finish(stage, worker.handler('unstarted'))
-    worker.stop()
-    stage.wait_for_messages()
-
-    stage.rename()
-    stage.create(max_deliveries=2)
-    stage.time_out('last', 1)()
-    run_last_delivery(stage, alone=True)
-
-    stage.rename()
-    stage.create('fails', max_deliveries=2)
-    worker = stage.work(concurrency=2)
-    worker.handler('fails', 1).end('throw', reason='no')
-    last = worker.handler('fails', 2)
-    stage.publish('other')
-    worker.handler('other').end()
-    last.end()
-    worker.stop()
-    stage.wait_for_messages()
-
-    stage.rename()
-    lose_reports(stage)
-
-
-def work_at_version(version, program, upgraded):
-    """Plays the scenario at a cluster that a release has begun. If it is `upgraded`, today's program has replaced that."""
-    with Cluster(1, {**CALM, 'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
-        for node in cluster.all:
-            node.start(program)
-        cluster.wait_ready()
-        wait_raised(cluster)
-        if upgraded:
-            for node in cluster.all:
-                node.terminate()
-            cluster.start()
-        play(work_without_the_newest_options, cluster.nodes[0])
-        assert cluster_version(cluster.nodes[0]) == version
-
-
-def test_workers_with_the_release_of_cluster_version_11():
-    work_at_version(11, released('5c298e9'), upgraded=False)
-
-
-def test_workers_before_an_upgrade_from_cluster_version_11():
-    needs_raft('the cluster version rises by itself')
-    work_at_version(11, released('5c298e9'), upgraded=True)
-
-
-@traits(tier='full')
-def test_workers_with_the_release_of_cluster_version_10():
-    work_at_version(10, released('0f1b047'), upgraded=False)
-
-
-@traits(tier='full')
-def test_workers_before_an_upgrade_from_cluster_version_10():
-    needs_raft('the cluster version rises by itself')
-    work_at_version(10, released('0f1b047'), upgraded=True)

@@ -1,5 +1,5 @@
 """All four client APIs limit, alter and pause a topic, and look up, postpone and cancel its messages."""
-from harness import CALM, Cluster, needs_raft, released, wait_for, wait_raised
+from harness import needs_raft, wait_for
 from libraries.scenarios.drivers import LONG
 from libraries.scenarios.stage import GROUP, on_every_api, play, steady_node
 from queue_help import spread
@@ -188,19 +188,3 @@ def test_a_running_job_is_cancelled():
         worker.handler('next', 1).end()
         stage.wait_for_messages()
         worker.stop()
-
-
-@traits(tier='full')
-def test_an_old_cluster_is_named_as_the_reason_for_a_refusal():
-    def scenario(stage):
-        message, = stage.create('job')
-        for function, options in ('limit', {'rate': 1, 'per': LONG}), ('state', {'id': message}), ('cancel', {'ids': [message], 'force': 1}):
-            refusal, = stage.begin(function, topic=stage.name, **options).result('ERR')
-            assert 'cluster version 11' in refusal, refusal
-
-    with Cluster(1, CALM, start=False) as cluster:
-        for node in cluster.all:
-            node.start(released('0f1b047'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        play(scenario, cluster.nodes[0])

@@ -1,5 +1,4 @@
 """The cache and the queues of all four client APIs, when requests and replies are lost or late."""
-from harness import cluster_version
 from libraries.scenarios.stage import GROUP, SHORT, on_every_api
 from traits import traits
 
@@ -9,18 +8,17 @@ TRAITS = traits(tier='extended', pbft=True)
 def test_set_and_delete_take_effect_once():
     @on_every_api
     def scenario(stage):
-        outcome = 'OK' if cluster_version(stage.node) >= 12 else 'UNKNOWN'
         reply, call = stage.relay.hold_reply('SET'), stage.begin('set', key=stage.name, value='token')
         reply.wait()
         assert stage.raw.cmd('GETDEL', stage.name) == 'token'
         reply.lose()
-        call.result(outcome)
+        call.result()
         assert stage.raw.cmd('SET', stage.name, 'old', 'GET') is None
         reply, call = stage.relay.hold_reply('DEL'), stage.begin('delete', key=stage.name)
         reply.wait()
         assert stage.raw.cmd('SET', stage.name, 'new', 'GET') is None
         reply.lose()
-        call.result(outcome)
+        call.result()
         assert stage.raw.cmd('GET', stage.name) == 'new'
 
 

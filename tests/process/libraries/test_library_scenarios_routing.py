@@ -3,7 +3,7 @@ import contextlib
 import itertools
 import threading
 
-from harness import CALM, Cluster, cluster_version, needs_raft, released, wait_for, wait_raised
+from harness import CALM, Cluster, needs_raft, wait_for, wait_raised
 from libraries.scenarios.drivers import APIS, LONG, PATIENCE, program
 from libraries.scenarios.relay import Relay
 from libraries.scenarios.stage import on_every_api, play, steady_node
@@ -241,12 +241,6 @@ def test_a_late_write_does_not_undo_that_of_another_client():
     on_every_api(late_writes_are_void)
 
 
-def test_writes_are_guarded_for_a_user_without_delex():
-    with steady_node() as (node, raw):
-        raw.cmd('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '+set', '+del', '+@transaction')
-        play(late_writes_are_void, node, env=USER)
-
-
 def test_a_delete_is_not_repeated_when_its_resend_is_denied():
     @on_every_api
     def scenario(stage):
@@ -255,16 +249,7 @@ def test_a_delete_is_not_repeated_when_its_resend_is_denied():
         reply, call = stage.relay.hold_reply('DEL'), stage.begin('delete', key=stage.name)
         reply.wait()
         stage.raw.cmd('SET', stage.name, 'later')
-        stage.raw.cmd('ACL', 'SETUSER', stage.api, '-delex')
+        stage.raw.cmd('ACL', 'SETUSER', stage.api, '-delex', '-del')
         reply.lose()
         call.result('UNKNOWN')
         assert stage.raw.cmd('GET', stage.name) == 'later'
-
-
-@traits(tier='full')
-def test_writes_are_guarded_at_cluster_version_10():
-    needs_raft('the test starts a single node')
-    with Cluster(1, env=CALM, start=False) as cluster:
-        node = cluster.nodes[0].start(released('0f1b047'))
-        wait_for('version 10', lambda: node.ready() and cluster_version(node) == 10)
-        play(late_writes_are_void, node)

@@ -5,23 +5,18 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from harness import CALM, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for
+from harness import CALM, needs_one_program, needs_raft, wait_for
 from libraries.scenarios.drivers import APIS, LONG, PATIENCE
 from libraries.scenarios.relay import Held
-from libraries.scenarios.stage import Stage, play, steady_node
+from libraries.scenarios.stage import Stage, on_every_api, play, steady_node
 from support.c_client import addresses
 from support.gateways import behind_gateways
+from support.layouts import started
 from traits import traits
 
 TRAITS = traits(tier='extended', pbft=True)
 
 TOMBSTONES = 32768  # A Raft group knows the version of this many deleted keys.
-
-
-def on_version_12(scenario: Callable[[Stage], None]) -> None:
-    """A decorator that plays the scenario at once, on a new node."""
-    with steady_node() as (node, _):
-        play(scenario, node)
 
 
 def lose_replies(stage: Stage, function: str, count: int = 1, meanwhile: Callable[[], Any] = lambda: None,
@@ -49,7 +44,7 @@ def survives_lost_replies(stage: Stage) -> None:
 
 
 def test_a_write_survives_lost_replies() -> None:
-    on_version_12(survives_lost_replies)
+    on_every_api(survives_lost_replies)
 
 
 def test_a_write_survives_lost_replies_of_a_gateway() -> None:
@@ -59,9 +54,9 @@ def test_a_write_survives_lost_replies_of_a_gateway() -> None:
 
 
 def test_a_user_who_may_not_read_learns_that_a_write_was_done() -> None:
-    @on_version_12
+    @on_every_api
     def scenario(stage: Stage) -> None:
-        stage.raw.cmd('ACL', 'SETUSER', stage.api, 'on', '>secret', '~*', '+set', '+delex')
+        stage.raw.cmd('ACL', 'SETUSER', stage.api, 'on', '>secret', '~*', '+set', '+del')
         stage.connect(f'redis://{stage.api}:secret@{addresses(stage.relay)}')
         survives_lost_replies(stage)
 
@@ -79,7 +74,7 @@ def lose_request(stage: Stage, name: str, is_executed: bool) -> Held:
 
 
 def test_a_write_with_an_outdated_mark_survives_the_loss_of_its_request_or_refusal() -> None:
-    @on_version_12
+    @on_every_api
     def scenario(stage: Stage) -> None:
         for is_executed in True, False:
             for name, function, options in ('SET', 'set', {'value': 'same', 'ttl': LONG}), ('DELEX', 'delete', {}):
@@ -94,7 +89,7 @@ def test_a_write_with_an_outdated_mark_survives_the_loss_of_its_request_or_refus
 
 
 def test_a_write_is_not_repeated_after_its_value_has_gone() -> None:
-    @on_version_12
+    @on_every_api
     def scenario(stage: Stage) -> None:
         def expire() -> None:
             wait_for('the key to expire', lambda: not stage.raw.cmd('EXISTS', stage.name))
@@ -125,7 +120,7 @@ def test_a_write_is_not_repeated_after_its_writer_was_forgotten() -> None:
 
 
 def test_a_fenced_write_that_was_done_succeeds_although_its_lock_has_a_new_holder() -> None:
-    @on_version_12
+    @on_every_api
     def scenario(stage: Stage) -> None:
         lock = stage.lock().granted()
         command = 'SET', stage.name, 'new', 'FENCE', stage.name, lock.token + 1
@@ -134,7 +129,7 @@ def test_a_fenced_write_that_was_done_succeeds_although_its_lock_has_a_new_holde
 
 
 def test_concurrent_writes_of_one_client_do_not_hide_each_other() -> None:
-    @on_version_12
+    @on_every_api
     def scenario(stage: Stage) -> None:
         first, others = f'{stage.name}:first', [f'{stage.name}:{number}' for number in range(20)]
         stage.call('set', key=first, value='old')
@@ -191,20 +186,40 @@ def abandon(stage: Stage, function: str, conflicts: int, **options: Any) -> Held
     return held[0] if held else None
 
 
+def abandoned_writes_are_void(stage: Stage, login: str = '') -> None:
+    for case in ('set', 2, 'set'), ('set', 2, 'delete'), ('delete', 2, 'set'), ('set', 0, 'delete'):
+        first, conflicts, second = case
+        for timeout in stage.attempts('a delayed write'):
+            stage.connect(f'redis://{login}{addresses(stage.relay)}', timeout=timeout)
+            if login:  # A refusal must not make the client give up its guard.
+                stage.begin('delete', key='forbidden').status('DENIED UNAVAILABLE')
+            if late := abandon(stage, first, conflicts, **{'value': 'late'} if first == 'set' else {}):
+                break
+        call_until_done(stage, second, **{'value': 'later'} if second == 'set' else {})
+        late.deliver()
+        assert stage.raw.cmd('GET', stage.name) == ('later' if second == 'set' else None), case
+    assert not any(stage.api in key for key, in stage.relay.sent('DEL'))
+
+
 def test_an_abandoned_write_cannot_undo_a_later_one() -> None:
     needs_one_program('epochs need cluster version 13', since=13)
-    cases = [('set', 2, 'set'), ('set', 2, 'delete'), ('delete', 2, 'set'), ('set', 0, 'delete')]
+    on_every_api(abandoned_writes_are_void)
 
-    @on_version_12
+
+def test_the_writes_of_a_user_without_delex_stay_in_order() -> None:
+    needs_one_program('epochs need cluster version 13', since=13)
+
+    @on_every_api
     def scenario(stage: Stage) -> None:
-        for first, conflicts, second in cases:
-            for timeout in stage.attempts('a delayed write'):
-                stage.connect(addresses(stage.relay), timeout=timeout)
-                if late := abandon(stage, first, conflicts, **{'value': 'late'} if first == 'set' else {}):
-                    break
-            call_until_done(stage, second, **{'value': 'later'} if second == 'set' else {})
-            late.deliver()
-            assert stage.raw.cmd('GET', stage.name) == ('later' if second == 'set' else None), (first, conflicts, second)
+        stage.raw.cmd('ACL', 'SETUSER', stage.api, 'on', '>secret', f'~{stage.api}*', '+set', '+del', '+@transaction')
+        abandoned_writes_are_void(stage, f'{stage.api}:secret@')
+
+
+@traits(tier='full')
+def test_writes_stay_in_order_where_streams_are_stored_apart() -> None:
+    needs_one_program('epochs need cluster version 13', since=13)
+    with started(env=CALM) as (cluster, _):
+        play(abandoned_writes_are_void, cluster.nodes[0])
 
 
 def call_until_done(stage: Stage, function: str, **options: Any) -> None:
@@ -214,26 +229,8 @@ def call_until_done(stage: Stage, function: str, **options: Any) -> None:
 def test_a_write_of_a_busy_key_survives_lost_replies() -> None:
     needs_one_program('epochs need cluster version 13', since=13)
 
-    @on_version_12
+    @on_every_api
     def scenario(stage: Stage) -> None:
         stage.relay.before_request = lambda name: name == 'SET' and stage.raw.cmd('APPEND', stage.name, '+')
         lose_replies(stage, 'set', value='mine')
         assert stage.raw.cmd('GET', stage.name) == 'mine+'  # The resend has not been executed.
-
-
-def test_writes_are_resent_at_cluster_version_11() -> None:
-    needs_raft('the test starts a single node')
-
-    def scenario(stage: Stage) -> None:
-        request = stage.relay.hold_request('SET')  # The client does not know the cluster version yet.
-        stage.call('set', key=stage.name, value='token')
-        assert stage.raw.cmd('GETDEL', stage.name) == 'token'
-        request.deliver()
-        lose_replies(stage, 'set', meanwhile=lambda: stage.raw.cmd('DEL', stage.name), status='UNKNOWN', value='again')
-        assert not stage.raw.cmd('EXISTS', stage.name)
-        assert ['/' in arguments[-1] for arguments in stage.relay.sent('SET')] == [True] * 3 + [False] * 4
-
-    with Cluster(1, env=CALM, start=False) as cluster:
-        node = cluster.nodes[0].start(released('5c298e9'))
-        wait_for('version 11', lambda: node.ready() and cluster_version(node) == 11)
-        play(scenario, node)

@@ -12,7 +12,6 @@ from unittest import mock
 
 from harness import Cluster, blocked, cluster_version, free_port, wait_for, wait_raised
 from proxy import ProxiedCluster
-from resp import encode
 from support.pki import Pki
 from support.python_client_help import LONG, PATIENCE, Relay, addresses, ask, in_background, one_node, raises, synaxis, wait_for_waiters, working
 from traits import traits
@@ -106,22 +105,6 @@ def test_unknown_outcomes_are_told_apart_from_failures():
             synaxis.connect(f'127.0.0.1:{free_port()}', timeout=0.2)
 
 
-def test_an_abandoned_write_cannot_undo_a_later_one_without_since():
-    with one_node() as (node, _):
-        relay = Relay(node, unknown=[b'SINCE'])
-        cache = synaxis.connect(addresses(relay)).cache
-        for command, write in (('SET', lambda: cache.set('key', 'old')), ('DEL', lambda: cache.delete('key'))):
-            write()  # The client learns that it needs WATCH.
-            abandoned = relay.hold(command)
-            abandoned.lose()
-            with raises(synaxis.UnknownOutcomeError):
-                write()
-            cache.set('key', 'new')
-            abandoned.server.sendall(encode('EXEC'))
-            assert abandoned.server.recv(100) == b'*-1\r\n'
-            assert cache.get('key') == b'new'
-
-
 def test_other_writers_cannot_starve_a_write():
     with one_node() as (node, admin):
         relay = Relay(node)
@@ -135,26 +118,6 @@ def test_other_writers_cannot_starve_a_write():
         assert admin.cache.get('key') == b'mine'
         if cluster_version(node) >= 13:  # The last attempt has an overriding mark.
             assert [b':t' in command[-1] for command in relay.commands if command[0] == b'SET'] == [False, False, True]
-
-
-def test_a_write_that_cannot_be_guarded_is_sent_once():
-    with one_node() as (node, admin):
-        relay = Relay(node, unknown=[b'SINCE'])
-        watching = relay.hold('MULTI')
-        write = in_background(synaxis.connect(addresses(relay)).cache.set, 'key', 'mine')
-        watching.wait()
-        admin.cache.set('key', 'a conflict')
-        watching.deliver()
-        write.result(PATIENCE)
-        assert admin.cache.get('key') == b'mine'
-        for rule in ('-exec', '-multi', '-watch', '-@transaction'):
-            admin.command('ACL', 'SETUSER', 'ann', 'on', 'nopass', '~*', '+@all', rule)
-            cache = synaxis.connect(addresses(relay), user='ann').cache
-            cache.set('key', rule)
-            assert cache.get('key') == rule.encode()
-        relay.hold('SET').lose()
-        with raises(synaxis.UnknownOutcomeError):
-            cache.set('key', 'value')
 
 
 @traits(tier='extended')

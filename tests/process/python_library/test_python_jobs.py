@@ -5,7 +5,7 @@ import pickle
 import queue
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Cluster, released, wait_for, wait_raised
+from harness import wait_for
 from support.gateways import behind_gateways
 from support.python_client_help import LONG, PATIENCE, addresses, in_background, one_node, raises, synaxis, working
 from traits import traits
@@ -109,23 +109,3 @@ def test_the_rules_for_limiting_and_cancelling_suffice():
         with synaxis.connect(f'redis://shop:any@{addresses(node)}') as client:
             client.queue('render').limit(concurrency=1)
             assert client.queue('render').cancel(admin.queue('render').publish('job'), force=True) == 1
-
-
-@traits(tier='full')
-def test_a_cluster_of_version_10_refuses_only_what_it_lacks():
-    with Cluster(1, start=False) as cluster:
-        cluster.nodes[0].start(released('0f1b047'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        with synaxis.connect(addresses(*cluster.nodes)) as client:
-            jobs = client.queue('jobs')
-            message = jobs.publish('job')
-            client.command('QUEUE.SEEK', 'jobs', 'GROUP', 'workers', 'BEGIN')
-            jobs.create(max_deliveries=2, update=True)
-            jobs.pause()
-            for use in (lambda: jobs.call('job'), lambda: jobs.limit(rate=1, per=1), lambda: jobs.state(message),
-                        lambda: list(jobs.scan('dead')), lambda: jobs.cancel(message, force=True)):
-                with raises(synaxis.RefusedError, 'cluster version 11'):
-                    use()
-            counts = jobs.counts()
-            assert (counts.ready, counts.paused, counts.rate) == (1, True, 0)

@@ -81,7 +81,7 @@ def test_an_unavailable_raft_group_costs_only_its_own_locks():
         first, middle, _ = (wait_for('a leader', lambda: [node for node in cluster.all if group in ask(node, 'HELLO', 3, 'ROUTES')['leads']])[0]
                             for group in groups)
         client, uninformed, notices = synaxis.connect(addresses(first)), synaxis.connect(addresses(first)), []
-        uninformed._cluster.group = lambda *_: None  # An older server does not reveal the routes.
+        uninformed._cluster.group = lambda *_: None  # The client has not learnt the routes yet.
         wait_for('the routes', lambda: client._cluster.group('locks', 'any') is not None)
         locks = {(client, uninformed)[n % 2].lock(f'{{{n}}}', ttl=TTL, on_lost=notices.append) for n in range(300)}
         before, doomed, behind = ({lock for lock in locks if client._cluster.group('locks', lock.name) == group} for group in groups)

@@ -10,9 +10,8 @@ import threading
 import unittest
 from datetime import datetime, timedelta, timezone
 
-from harness import CALM, Cluster, released, wait_for, wait_raised
+from harness import wait_for
 from support.python_client_help import LONG, PATIENCE, addresses, in_background, one_node, raises, synaxis
-from traits import traits
 
 logging.getLogger('synaxis.tasks').addHandler(logging.NullHandler())
 
@@ -299,15 +298,3 @@ def test_the_manuals_access_rules_suffice_and_missing_ones_stop_the_worker():
         with raises(synaxis.DeniedError, "queue 'tasks' needs access to the keys .tasks.:task:"):
             drain(app)
         assert client.queue('tasks').state(job.id, group='tasks').deliveries == 0
-
-
-@traits(tier='extended')
-def test_a_tagged_queue_works_at_cluster_version_11():
-    with Cluster(1, env=CALM, start=False) as cluster:
-        cluster.nodes[0].start(released('5c298e9'))
-        cluster.wait_ready()
-        wait_raised(cluster)
-        with contextlib.closing(synaxis.Tasks(addresses(*cluster.nodes), queue='{shop}tasks')) as app:
-            job = app.task(lambda: 7, name='seven').enqueue()
-            drain(app)
-            assert job.result() == 7

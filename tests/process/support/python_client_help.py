@@ -103,11 +103,11 @@ class HeldReply:
 class Relay:
     """Stands in for a node's RESP port until the test ends, and withholds the replies to chosen commands.
 
-    The node refuses the options in `unknown`, as an earlier release does. `commands` records what has arrived.
+    `commands` records what has arrived.
     """
 
-    def __init__(self, node, unknown=()):
-        self.commands, self._unknown = [], unknown
+    def __init__(self, node):
+        self.commands = []
         self.resp, self._node, self._wanted = free_port(), node, {}
         start(self._accept, socket.create_server(('127.0.0.1', self.resp)))
 
@@ -127,7 +127,7 @@ class Relay:
                 wanted = self._wanted.get(command[0])
                 held = wanted.pop(0) if wanted else None
                 self.commands.append(command)
-                server.sendall(encode(*(b'UNKNOWN' if word in self._unknown else word for word in command)))
+                server.sendall(encode(*command))
                 reply = server.recv(65536)  # The tests keep each reply within one segment.
                 if held:
                     held.server = server.dup()
