@@ -173,13 +173,14 @@ static void print_json(const struct cli *c, const struct view *view, const char 
         const struct member *m = &view->nodes[i];
         char address[ADDRESS_BYTES];
         struct buf problem = {0};
-        resp_map(&b, 10);
+        resp_map(&b, 11);
         resp_field_str(&b, "id", m->id);
         resp_field_str(&b, "state", m->state == NODE_UP ? "up" : "down");
         resp_field_str(&b, "resp", resp_address(m, address));
         put_json_number(&b, "groups_led", m->leads);
         put_json_number(&b, "silent_ms", m->silent_ms);
         resp_field_str(&b, "version", m->version);
+        put_json_number(&b, "cluster_version", m->cluster_version);
         resp_field_str(&b, "node_type", m->type);
         resp_field_str(&b, "peer", m->peer_address);
         resp_field_str(&b, "zone", m->zone);

@@ -145,6 +145,22 @@ def test_a_released_cluster_is_upgraded_with_the_plain_manifests_and_adopted_by_
         assert not cluster.take_stopped()
 
 
+def test_an_older_cluster_is_upgraded_only_after_all_nodes_have_stopped():
+    with Deployment({'synaxis:0.9.0': released('5c298e9')}) as cluster:
+        chart = subprocess.check_output(['git', 'archive', '5c298e9', 'deploy/helm'], cwd=ROOT)
+        subprocess.run(['tar', '-x', '-C', cluster.base], input=chart, check=True)
+        cluster.run('helm', 'install', 'synaxis', f'{cluster.base}/deploy/helm/synaxis', '--set', 'upgrade.minReadySeconds=1')
+        cluster.write_keys()
+        assert 'pre-upgrade' in cluster.helm('upgrade', fails=True)
+        stop_all = re.search('kubectl (.*)', cluster.wait_for_job_log('the cluster runs at version 11').log())[1]
+        assert IMAGE not in cluster.kubectl('get', 'statefulset/synaxis', '-o', 'jsonpath={.spec.template}') and not cluster.take_stopped()
+
+        cluster.kubectl(*stop_all.split())
+        cluster.helm('upgrade')
+        cluster.check_keys()
+        assert cluster.images_of_nodes() == [IMAGE] * 3 and cluster.cluster_version() == 12
+
+
 def test_the_plain_manifests_with_tls_start_a_cluster():
     with Deployment() as cluster:
         cluster.put_certificate()

@@ -100,12 +100,16 @@ affinity: {{ toJson (dict "nodeAffinity" .) }}
 {{- end }}
 {{- end }}
 
+{{- define "synaxis.image" -}}
+{{- with .Values.image -}}
+{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* The fields that every container of the chart has. */}}
 {{- define "synaxis.container" -}}
-{{- with .Values.image -}}
-image: {{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}
-imagePullPolicy: {{ .pullPolicy }}
-{{- end }}
+image: {{ include "synaxis.image" . }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -243,6 +247,7 @@ spec:
             - {name: STATEFULSET, value: {{ $name }}}
             - {name: TIMEOUT_SECONDS, value: "{{ int .Values.upgrade.timeoutSeconds }}"}
             {{- if eq $step "shrink" }}
+            - {name: WANTED_IMAGE, value: {{ include "synaxis.image" . | quote }}}
             - {name: WANTED_REPLICAS, value: "{{ int .Values.replicas }}"}
             {{- else }}
             - {name: FINALIZE, value: "{{ include "synaxis.finalize" . }}"}

@@ -59,12 +59,16 @@ spec:
             - |
               #!/bin/sh
               # Brings the pods of a Synaxis StatefulSet to its newest revision without losing a majority (STEP=upgrade), or removes
-              # the members whose pods are about to be scaled away (STEP=shrink).
+              # the members whose pods are about to be scaled away (STEP=shrink). Both steps first check that the new
+              # image can join the running cluster.
               #
               # The script keeps no state. Each pass reads the pods and asks the cluster, and then takes at most one action, so a
               # new job resumes where an interrupted one stopped. Whatever cannot be read counts as a reason to wait.
               set -u
               trap 'exit 143' TERM
+
+              floor=12 # This is CLUSTER_VERSION_FLOOR.
+              floor_wait_seconds=$((TIMEOUT_SECONDS < 120 ? TIMEOUT_SECONDS / 2 : 60))
 
               account=/var/run/secrets/kubernetes.io/serviceaccount
               namespace=$(cat $account/namespace)
@@ -175,11 +179,43 @@ spec:
                   [ "$(field "$manifest" '.status.availableReplicas')" = "$replicas" ] || report "waiting: a pod has not been ready for minReadySeconds"
               }
 
+              refuse_image() {
+                  echo "failed: $1, so no pod was restarted."
+                  echo "This release joins only a cluster at version $floor or later. For an older one, do one of these:"
+                  echo "  - upgrade with the chart of 0.10.0 and --set upgrade.finalize=true, and then upgrade to this release; or"
+                  echo "  - stop ALL nodes, and upgrade again: kubectl -n $namespace delete statefulset $STATEFULSET --cascade=foreground"
+                  exit 1
+              }
+
+              # require_floor IMAGE ends the job if servers of another image are running, unless their cluster has reached the floor.
+              require_floor() {
+                  [ -z "$floor_checked" ] || return 0
+                  api GET "$pods_path?labelSelector=app.kubernetes.io/name=$STATEFULSET" || report "waiting: cannot list the pods: $reply" || return
+                  others=$(printf '%s' "$reply" | jq -r --arg image "$1" '.items[]
+                      | select(any(.status.containerStatuses[]?; .name == "synaxis" and .state.running))
+                      | select(any(.spec.containers[]; .name == "synaxis" and .image != $image)) | .metadata.name') || return
+                  version=
+                  for pod in $others; do
+                      ask "$pod" status --json || continue
+                      # If this job runs an earlier release, its status lacks the field, and that release has no floor.
+                      version=$(field "$reply" "[.nodes[] | if has(\"cluster_version\") then .cluster_version else $floor end] | max // empty")
+                      [ -z "$version" ] || break
+                      reply="$pod reports none"
+                  done
+                  if [ -n "$others" ] && [ -z "$version" ]; then
+                      [ "$(date +%s)" -lt $((began + floor_wait_seconds)) ] || refuse_image "the cluster version cannot be read ($reply)"
+                      report "waiting: the cluster version cannot be read: $reply" || return
+                  fi
+                  [ "${version:-$floor}" -ge "$floor" ] || refuse_image "the cluster runs at version $version"
+                  floor_checked=true
+              }
+
               upgrade() {
                   read_statefulset || return
                   newest=$(field "$manifest" 'select(.status.observedGeneration == .metadata.generation) | .status.updateRevision // empty')
                   [ -n "$newest" ] && [ "$replicas" -gt 0 ] || report "waiting: the StatefulSet has no pods, or its controller has not seen it" || return
                   [ "${revision:=$newest}" = "$newest" ] || { echo "failed: the StatefulSet has changed again; run a new job for it"; exit 1; }
+                  require_floor "$(field "$manifest" '.spec.template.spec.containers[] | select(.name == "synaxis") | .image')" || return
                   read_pods || return
 
                   # Pods that are broken go first: the new revision may be what repairs them.
@@ -204,6 +240,7 @@ spec:
               }
 
               shrink() {
+                  require_floor "$WANTED_IMAGE" || return
                   read_statefulset || return
                   [ "$replicas" -gt "$WANTED_REPLICAS" ] || { echo "done: no member has to be removed"; return 0; }
                   read_pods || return
@@ -217,10 +254,9 @@ spec:
                   echo "done: $WANTED_REPLICAS members are left"
               }
 
-              revision='' last_report=''
-              deadline=$(($(date +%s) + TIMEOUT_SECONDS))
+              revision='' last_report='' floor_checked='' began=$(date +%s)
               until "$STEP"; do
-                  if [ "$(date +%s)" -ge "$deadline" ]; then
+                  if [ "$(date +%s)" -ge $((began + TIMEOUT_SECONDS)) ]; then
                       echo "failed after $TIMEOUT_SECONDS s, while $last_report"
                       echo "Repair the cause or roll back, and then run the upgrade again: it resumes here."
                       exit 1
