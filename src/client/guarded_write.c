@@ -186,18 +186,6 @@ static enum synaxis_status explain_refusal(void)
     return SYNAXIS_REFUSED;
 }
 
-/* Deletes a key after DELEX was refused. Only a success shows that the cluster version was the reason. */
-static enum synaxis_status delete_at_version_12(struct connection *c, const struct words *w, uint64_t deadline_ms)
-{
-    enum synaxis_status status = delete_watched(c, w, deadline_ms);
-    if (status == SYNAXIS_OK) {
-        pthread_mutex_lock(&c->client->mutex);
-        c->client->watches_until_ms = now_ms() + VERSION_12_ASSUMED_MS;
-        pthread_mutex_unlock(&c->client->mutex);
-    }
-    return status;
-}
-
 static enum synaxis_status write_key(struct connection *c, const struct words *w, uint64_t deadline_ms)
 {
     struct synaxis *client = c->client;
@@ -216,18 +204,21 @@ static enum synaxis_status write_key(struct connection *c, const struct words *w
         return delete_watched(c, w, deadline_ms);
     }
     enum synaxis_status status = write_marked(c, w, deadline_ms, &m);
+    watches = (status == SYNAXIS_DENIED && error_contains("the 'delex' command")) ||
+              (status == SYNAXIS_REFUSED && error_contains("DELEX has no SINCE"));
     pthread_mutex_lock(&client->mutex);
     client->epoch += status == SYNAXIS_UNKNOWN;
     if (m.omits_epoch && !omitted_epoch) {
         client->omits_epoch_until_ms = now_ms() + VERSION_12_ASSUMED_MS;
     }
-    if (status == SYNAXIS_OK) {
+    if (watches) {
+        client->watches_until_ms = now_ms() + VERSION_12_ASSUMED_MS;
+    } else if (status == SYNAXIS_OK) {
         *shared = m.mark;
     }
     pthread_mutex_unlock(&client->mutex);
-    if (deletes && ((status == SYNAXIS_DENIED && client_failed_with("NOPERM")) ||
-                    (status == SYNAXIS_REFUSED && error_contains("DELEX has no SINCE")))) {
-        return delete_at_version_12(c, w, deadline_ms);
+    if (watches) {
+        return delete_watched(c, w, deadline_ms);
     }
     if (status == SYNAXIS_REFUSED) {
         return explain_refusal();

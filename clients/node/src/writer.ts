@@ -16,6 +16,7 @@ const FIRST_MARK = '0';
 const CONFLICTS_MAX = 2;
 // After a refusal, the client waits this long to try whether the cluster version has been raised.
 const VERSION_12_ASSUMED_TIME = 60_000;
+const VERSION_12_REFUSALS_OF_DELEX = /the 'delex' command|DELEX has no SINCE/;
 const UPGRADE_ADVICE = 'ERR this library needs cluster version 12: upgrade the cluster. The server said: ';
 const PIPELINED_LENGTH_MAX = 1 << 20; // A larger value would hold up the writes behind it.
 
@@ -56,17 +57,16 @@ export class Writer {
       if (!watches && await this.writeSince(conditional, `/${++series.writes}/${series.name}`, began, signal)) return;
     } catch (error) {
       if (error instanceof UnknownOutcomeError || signal?.aborted) this.epoch++;
-      // An unknown outcome can have the same code, and must not be followed by another attempt.
-      watches = deletes && ((error instanceof DeniedError && error.code === 'NOPERM') ||
-        (error instanceof RefusedError && error.message.includes('DELEX has no SINCE')));
+      // An unknown outcome can have the same text, and must not be followed by another attempt.
+      watches = (error instanceof DeniedError || error instanceof RefusedError) &&
+        VERSION_12_REFUSALS_OF_DELEX.test(error.message);
       if (!watches) throw withAdvice(error);
+      this.watchUntil = now() + VERSION_12_ASSUMED_TIME;
     } finally {
       this.idleSeries.push(series);
     }
     const options = (): RequestOptions => ({ lane: 'exclusive', timeout: deadline - now(), signal });
     if (!watches || !await this.deleteWatched(command, options())) await request(cluster, 'once', command, options());
-    // Only this success shows that the cluster version was the reason why DELEX was refused.
-    if (watches && now() >= this.watchUntil) this.watchUntil = now() + VERSION_12_ASSUMED_TIME;
   }
 
   /** Returns false if nothing was done, because the key kept changing. */

@@ -15,6 +15,7 @@ from ._time import Duration, milliseconds, now, seconds
 
 CONFLICTS_MAX = 2  # After these, the key has other writers, which could starve a conditional write.
 VERSION_12_ASSUMED_TIME = 60  # After a refusal, the client waits this long to try whether the version has been raised.
+VERSION_12_REFUSALS_OF_DELEX = ("the 'delex' command", 'DELEX has no SINCE')
 UPGRADE_ADVICE = 'ERR this library needs cluster version 12: upgrade the cluster. The server said: '
 
 
@@ -97,17 +98,14 @@ class Cache:
                 raise
             if kind:
                 await channel.request(kind, [plain, *arguments], timeout=deadline - now())
-            # Only this success shows that the cluster version was the reason why DELEX was refused.
-            if kind is Kind.GUARDED and now() >= self._watch_until:
-                self._watch_until = now() + VERSION_12_ASSUMED_TIME
         sender.idle_writers.append(writer)
         await cluster.runtime.wait_to_resume()
 
     async def _write_since(self, channel: Channel, command: Command, sender: _Sender, suffix: bytes,
                            deadline: float) -> Kind | None:
         """Tries a write with the option SINCE. Returns None if it is done, or else how to send it without."""
-        began, conflicts, deletes = now(), 0, command[0] == b'DELEX'
-        if deletes and began < self._watch_until:
+        began, conflicts = now(), 0
+        if command[0] == b'DELEX' and began < self._watch_until:
             return Kind.GUARDED
         group = self._cluster.group('keys', command[1])
         mark = self._marks.get(group, self._marks.get(None, b'0'))
@@ -121,7 +119,8 @@ class Cache:
                 if is_named and 'ERR the mark of SINCE' in str(error):
                     is_named, self._omit_epoch_until = False, now() + VERSION_12_ASSUMED_TIME
                     continue
-                if deletes and not channel.in_doubt and (error.code == 'NOPERM' or 'DELEX has no SINCE' in str(error)):
+                if not channel.in_doubt and any(text in str(error) for text in VERSION_12_REFUSALS_OF_DELEX):
+                    self._watch_until = now() + VERSION_12_ASSUMED_TIME
                     return Kind.GUARDED
                 if str(error).startswith(('ERR syntax error', 'ERR the mark of SINCE')):
                     raise RefusedError(f'{UPGRADE_ADVICE}{error}', error.code) from None

@@ -89,8 +89,9 @@ def test_a_user_who_may_delete_a_key_may_do_so_with_since():
             write(client, *prefix, 'DELEX', 'k')
             assert not admin.cmd('EXISTS', 'k')
         assert admin.cmd('ACL', 'DRYRUN', 'ann', 'DELEX', 'k', 'SINCE', 0) == 'OK'
-        admin.cmd('ACL', 'SETUSER', 'ann', '-del')
-        expect_error('NOPERM', client.cmd, 'DELEX', 'k', 'SINCE', 0)
+        for rule, denied in ('-delex', "'delex|since'"), ('-del', "'del'"):
+            admin.cmd('ACL', 'SETUSER', 'ann', rule)
+            assert denied in expect_error('NOPERM', client.cmd, 'DELEX', 'k', 'SINCE', 0)
 
 
 def test_since_guards_deletions_where_streams_are_stored_apart():

@@ -249,7 +249,7 @@ def test_a_delete_is_not_repeated_when_its_resend_is_denied():
         reply, call = stage.relay.hold_reply('DEL'), stage.begin('delete', key=stage.name)
         reply.wait()
         stage.raw.cmd('SET', stage.name, 'later')
-        stage.raw.cmd('ACL', 'SETUSER', stage.api, '-delex', '-del')
+        stage.raw.cmd('ACL', 'SETUSER', stage.api, '-delex')
         reply.lose()
         call.result('UNKNOWN')
         assert stage.raw.cmd('GET', stage.name) == 'later'

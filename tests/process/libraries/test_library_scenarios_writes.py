@@ -198,7 +198,7 @@ def abandoned_writes_are_void(stage: Stage, login: str = '') -> None:
         call_until_done(stage, second, **{'value': 'later'} if second == 'set' else {})
         late.deliver()
         assert stage.raw.cmd('GET', stage.name) == ('later' if second == 'set' else None), case
-    assert not any(stage.api in key for key, in stage.relay.sent('DEL'))
+    assert not stage.relay.sent('DEL')
 
 
 def test_an_abandoned_write_cannot_undo_a_later_one() -> None:
@@ -213,6 +213,9 @@ def test_the_writes_of_a_user_without_delex_stay_in_order() -> None:
     def scenario(stage: Stage) -> None:
         stage.raw.cmd('ACL', 'SETUSER', stage.api, 'on', '>secret', f'~{stage.api}*', '+set', '+del', '+@transaction')
         abandoned_writes_are_void(stage, f'{stage.api}:secret@')
+        stage.raw.cmd('ACL', 'SETUSER', stage.api, '-delex')
+        stage.connect(f'redis://{stage.api}:secret@{addresses(stage.relay)}')
+        assert 'delex' in stage.begin('delete', key=stage.name).result('DENIED')[0]
 
 
 @traits(tier='full')

@@ -145,7 +145,7 @@ static bool refuse_by_rights(struct call *c, uint32_t database)
     const struct access_account *a = c->conn->account;
     struct access_refusal refusal;
     if (access_rights_allow(&a->rights, access_node(c->n)->catalogue, c->cmd, c->argv, c->argc, database, &refusal) ||
-        access_rights_allow_as_del(&a->rights, access_node(c->n)->catalogue, c->argv, c->argc, database)) {
+        access_rights_allow_as_del(&a->rights, access_node(c->n)->catalogue, c->argv, c->argc, database, &refusal)) {
         return false;
     }
     c->conn->multi_refused = true;

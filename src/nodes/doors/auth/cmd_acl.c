@@ -421,7 +421,7 @@ static void acl_dryrun(struct call *c)
         call_error(c, "ERR", "wrong number of arguments for '%s' command", name);
     } else if (access_rights_allow(&a->rights, k, k->entries[number].cmd, c->argv + 3, c->argc - 3, c->conn->db,
                                    &refusal) ||
-               access_rights_allow_as_del(&a->rights, k, c->argv + 3, c->argc - 3, c->conn->db)) {
+               access_rights_allow_as_del(&a->rights, k, c->argv + 3, c->argc - 3, c->conn->db, &refusal)) {
         resp_simple(c->reply, "OK");
     } else {
         refuse_dryrun(c, &refusal);

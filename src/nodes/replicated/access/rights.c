@@ -27,6 +27,7 @@ struct first_argument {
 struct rights_selector {
     uint64_t commands[RIGHTS_WORDS];
     bool all_keys, all_channels;
+    bool denies_delex; /* The last rule that names DELEX denies it. */
     uint32_t databases;
     uint32_t n_keys, n_channels, n_first_args;
     struct pattern *keys;
@@ -78,6 +79,7 @@ static void apply_command(struct rights_selector *s, const struct access_catalog
     }
     const struct access_entry *e = &c->entries[number];
     if (bar == NULL) {
+        s->denies_delex = slice_ieq(name, "DELEX") ? !allow : s->denies_delex;
         set_bit(s, number, allow);
         for (uint32_t i = e->first_sub; i < e->first_sub + e->subs; i++) {
             set_bit(s, i, allow && (has_bit(s, i) || !access_controls_scripts(name, c->entries[i].sub)));
@@ -448,14 +450,25 @@ bool access_rights_allow(const struct access_rights *r, const struct access_cata
 }
 
 bool access_rights_allow_as_del(const struct access_rights *r, const struct access_catalogue *c, const slice_t *argv,
-                                uint32_t argc, uint32_t database)
+                                uint32_t argc, uint32_t database, struct access_refusal *refusal)
 {
     if (argc != 4 || !slice_ieq(argv[0], "DELEX") || !slice_ieq(argv[2], "SINCE")) {
         return false;
     }
     const slice_t del[] = {SLICE_LIT("DEL"), argv[1]};
-    struct access_refusal refusal;
-    return access_rights_allow(r, c, c->entries[access_command_id(c, del[0])].cmd, del, 2, database, &refusal);
+    struct access_refusal less_precise;
+    if (!access_rights_allow(r, c, c->entries[access_command_id(c, del[0])].cmd, del, 2, database,
+                             refusal->verdict == ACCESS_NO_COMMAND ? refusal : &less_precise)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < r->n; i++) {
+        if (r->selectors[i].denies_delex) {
+            /* The libraries take a denial of plain "delex" for that of a release that lacks this function. */
+            *refusal = (struct access_refusal){.verdict = ACCESS_NO_COMMAND, .object = SLICE_LIT("delex|since")};
+            return false;
+        }
+    }
+    return true;
 }
 
 bool access_rights_allow_channel(const struct access_rights *r, slice_t name, bool pattern, slice_t source)

@@ -38,9 +38,11 @@ struct access_refusal {
  */
 bool access_rights_allow(const struct access_rights *r, const struct access_catalogue *c, const struct command *cmd,
                          const slice_t *argv, uint32_t argc, uint32_t database, struct access_refusal *out);
-/* Returns true if the command is DELEX with SINCE, which is a DEL with a guard, and the rights allow that DEL. */
+/* Reconsiders a command that access_rights_allow() has denied with *refusal. Returns true if it is DELEX with SINCE,
+ * which is a DEL with a guard, and the rights allow that DEL without having a rule -delex. Otherwise it may replace
+ * *refusal by a more precise one. */
 bool access_rights_allow_as_del(const struct access_rights *r, const struct access_catalogue *c, const slice_t *argv,
-                                uint32_t argc, uint32_t database);
+                                uint32_t argc, uint32_t database, struct access_refusal *refusal);
 /* Returns the enum access_need bits that a call needs on its first key, or on its other keys. */
 uint8_t access_key_need(const struct access_entry *e, const slice_t *argv, uint32_t argc, bool is_first);
 /* Returns true if the rights include a command that administers the cluster or destroys data wholesale. */

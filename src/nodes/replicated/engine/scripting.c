@@ -249,7 +249,7 @@ static bool caller_may_run(const struct execution *x, const struct command *cmd,
     const struct access_rights *rights = x->current.caller.rights;
     return access_rights_allow(rights, x->env.catalogue, cmd, argv, argc, db, refusal) ||
            (x->env.version >= FEATURE_ORDERED_WRITES &&
-            access_rights_allow_as_del(rights, x->env.catalogue, argv, argc, db));
+            access_rights_allow_as_del(rights, x->env.catalogue, argv, argc, db, refusal));
 }
 
 /* Implements script_host.check_access. */
