@@ -152,7 +152,7 @@ def test_an_older_cluster_is_upgraded_only_after_all_nodes_have_stopped():
         cluster.run('helm', 'install', 'synaxis', f'{cluster.base}/deploy/helm/synaxis', '--set', 'upgrade.minReadySeconds=1')
         cluster.write_keys()
         assert 'pre-upgrade' in cluster.helm('upgrade', fails=True)
-        stop_all = re.search('kubectl (.*)', cluster.wait_for_job_log('the cluster runs at version 11').log())[1]
+        stop_all = re.search('kubectl (.*)', cluster.wait_for_job_log('runs a release that is too old').log())[1]
         assert IMAGE not in cluster.kubectl('get', 'statefulset/synaxis', '-o', 'jsonpath={.spec.template}') and not cluster.take_stopped()
 
         cluster.kubectl(*stop_all.split())

@@ -168,12 +168,11 @@ def test_the_chart_upgrades_the_last_release_only_if_it_learns_the_version():
 
 @traits(tier='full')
 def test_the_chart_refuses_an_older_cluster_while_it_runs():
-    for releases, reason in ((ONE_BEFORE, LAST_RELEASE), 'runs at version 11'), (('68e3423',), 'runs at version 8'), (('3d04532',), 'cannot be read'):
+    for releases, reason in ((ONE_BEFORE, LAST_RELEASE), 'runs at version 11'), ((ONE_BEFORE,), 'too old'), (('3d04532',), 'too old'):
         with running(*releases) as node:
             for template in 'shrink', 'upgrade':
                 code, output, changes = run_job(template, node)
-                assert code == 1 and reason in output and not changes, output
-                assert 'stop ALL nodes' in output or reason == 'cannot be read', output
+                assert code == 1 and reason in output and 'stop ALL nodes' in output and not changes, output
     with running(ONE_BEFORE) as node:
         assert run_job('shrink', node, state='waiting')[0] == run_job('shrink', node, image=None)[0] == 0
         assert 'pods/synaxis-1' in run_job('upgrade', node, state='waiting')[2]

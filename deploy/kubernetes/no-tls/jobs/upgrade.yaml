@@ -196,7 +196,10 @@ spec:
                       | select(any(.spec.containers[]; .name == "synaxis" and .image != $image)) | .metadata.name') || return
                   version=
                   for pod in $others; do
-                      ask "$pod" status --json || continue
+                      if ! ask "$pod" status --json; then
+                          case $reply in *'runs a release before'*) refuse_image "$pod runs a release that is too old" ;; esac
+                          continue
+                      fi
                       # If this job runs an earlier release, its status lacks the field, and that release has no floor.
                       version=$(field "$reply" "[.nodes[] | if has(\"cluster_version\") then .cluster_version else $floor end] | max // empty")
                       [ -z "$version" ] || break
