@@ -7,8 +7,8 @@
  * valid for 3 s.
  *
  * A restored node notes the size with which each replica was loaded. That size does not count against its memory limit
- * if the group is placed on other nodes. Under an eviction policy, neither does the amount by which the remaining
- * groups exceed the limit, and the spreading phase then lasts until they fit. Later growth always counts. */
+ * if the group is placed on other nodes. Neither does the amount by which the remaining groups exceed the limit, and
+ * under an eviction policy the spreading phase lasts until they fit. Later growth always counts. */
 #include "nodes/cache_node/memory_sharing.h"
 
 #include "nodes/base_node/membership/placement.h"
@@ -161,8 +161,9 @@ static uint64_t measure_exempt(struct node *n)
         }
     }
     uint64_t kept = min_u64(staying, staying_now) + memory_sharing_directory_bytes(n) + eviction_usage_bytes(n);
-    uint64_t excess = cache_here(n)->eviction.evicts && kept > limit ? kept - limit : 0;
-    note_restored_excess(n, excess);
+    /* The excess is exempt under every policy, because a leader may learn of an eviction policy before this node. */
+    uint64_t excess = minus_or_zero(kept, limit);
+    note_restored_excess(n, cache_here(n)->eviction.evicts ? excess : 0);
     return leaving + excess;
 }
 
