@@ -175,7 +175,7 @@ static void node_timers(struct node *n)
     if (n->now_ms >= n->housekeeping_ms && n->opt.is_gateway) {
         n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
         gateway_duty(n);
-    } else if (n->now_ms >= n->housekeeping_ms && floor_preserves_directory(n)) {
+    } else if (n->now_ms >= n->housekeeping_ms && floor_is_dormant(n) && !n->fresh) {
         n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
         wall_clock_update(n);
         floor_duty(n);

@@ -86,7 +86,7 @@ struct node_peer {
     bool zone_reported;         /* The peer has reported that setting. */
     struct peer_processor processor;
     uint32_t version_max; /* The highest cluster version that the peer's program supports; 0 if not reported yet. */
-    /* The peer's last link was refused, because its release does not support CLUSTER_VERSION_FLOOR. */
+    /* The peer's last link was refused, because it runs an older release below CLUSTER_VERSION_FLOOR. */
     bool runs_older_release;
     struct version_exchange exchange;
     /* The number that identifies the peer's current process in request IDs. Requests that may wait long carry it with

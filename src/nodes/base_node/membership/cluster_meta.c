@@ -23,21 +23,15 @@ enum { PROCESSOR_SHIFT = 2, PROCESSOR_MASK = 3 }; /* Two of the flags hold an en
 enum { PHASE_SHIFT = 4, PHASE_MASK = 3 };         /* Two others hold an enum restore_phase. */
 
 /* Appends the key with which each peer last authenticated, if any did. The list follows the peers, and begins with the
- * node number 0, which no peer has. Releases before FEATURE_ENGINE cannot read it. */
+ * node number 0, which no peer has. */
 static void encode_peer_keys(const struct node *n, struct buf *out)
 {
     static const uint8_t no_key[PEER_KEY_BYTES];
-    size_t start = out->len;
-    if (n->cluster_version >= FEATURE_REDIS_7_4) {
-        buf_put_u32(out, 0); /* Another list follows, so even an empty one needs its marker. */
-    }
+    buf_put_u32(out, 0);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         if (p->member.id == 0 || memcmp(p->key, no_key, sizeof no_key) == 0) {
             continue;
-        }
-        if (out->len == start) {
-            buf_put_u32(out, 0);
         }
         buf_put_u32(out, p->member.id);
         buf_put_bytes(out, slice_of(p->key, sizeof p->key));
@@ -103,13 +97,9 @@ static void encode(struct node *n, struct buf *out)
             p->log_blocks_persisted = p->log_blocks;
         }
     }
-    if (n->cluster_version >= FEATURE_ENGINE) {
-        encode_peer_keys(n, out);
-    }
-    if (n->cluster_version >= FEATURE_REDIS_7_4) {
-        encode_peer_addresses(n, out);
-    }
-    if (n->cluster_version >= FEATURE_ARCHIVE_REGISTRY && n->archive_registry.count > 0) {
+    encode_peer_keys(n, out);
+    encode_peer_addresses(n, out);
+    if (n->archive_registry.count > 0) {
         buf_put_u32(out, 0);
         archive_registry_encode(n, out);
     }

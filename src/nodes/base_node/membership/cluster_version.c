@@ -200,8 +200,8 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     if (cluster >= CLUSTER_VERSION_FLOOR && cluster <= n->opt.version_max) {
         cluster_version_raise(n, cluster);
     } else if (cluster < CLUSTER_VERSION_FLOOR && floor_is_reached(n)) {
-        cluster_version_send(n,
-                             p); /* The peer stays dormant until it has this node's report, which may have been lost. */
+        /* The peer stays dormant until it has this node's report, which may have been lost. */
+        cluster_version_send(n, p);
     }
     replication_factor_receive(n, p, configured_factor, factor, factor_epoch);
     cluster_version_note_acl(n, acl_version);

@@ -47,7 +47,7 @@ static bool has_old_data(const struct node *n)
 
 bool floor_preserves_directory(const struct node *n)
 {
-    return floor_is_dormant(n) && has_old_data(n);
+    return !floor_is_reached(n) && !n->opt.is_gateway && !n->bootstrap.started_empty;
 }
 
 /* The snapshot format of the first version is only read. */

@@ -34,7 +34,7 @@ bool floor_converts_replica(const struct node_group *g);
 /* Returns true if this Raft member has not reached the floor. Its replicas then neither vote nor receive entries. */
 bool floor_is_dormant(const struct node *n);
 
-/* Returns true if the node must leave its data directory as the older release that wrote it can read it. */
+/* Returns true if the node must not rewrite its cluster metadata, which an older release has to be able to read. */
 bool floor_preserves_directory(const struct node *n);
 
 /* Returns true if the replica may take a snapshot. A replica below the floor may, because a full disk can need one to

@@ -32,7 +32,7 @@ void version_exchange_refuse(struct node *n, struct link *l, struct node_peer *p
     if (!p->runs_older_release || n->now_ms >= p->exchange.log_ms) {
         p->exchange.log_ms = n->now_ms + LOG_INTERVAL_MS;
         node_log(n, LOG_WARN, ABOUT_PEER(LINK_REFUSED, p->member.id),
-                 "closing link with %s: its release does not support cluster version %d: %s", p->member.name,
+                 "closing link with %s: it runs an older release, below cluster version %d: %s", p->member.name,
                  CLUSTER_VERSION_FLOOR,
                  floor_is_reached(n) ? "start that node with this release"
                                      : "stop all nodes and start them with this release, or start this node with the "
@@ -43,9 +43,18 @@ void version_exchange_refuse(struct node *n, struct link *l, struct node_peer *p
     link_refuse_as(n, l, REFUSED_PEER, NULL);
 }
 
+/* The previous release may still run a Raft cluster below the floor. This node would be dormant in it, and so must not
+ * look like a working member. */
+static bool runs_below_floor(const struct node *n, const struct node_peer *p, slice_t op)
+{
+    uint32_t cluster_version = le32_get(op.ptr + 2 + sizeof p->version_max);
+    return floor_is_dormant(n) && p->version_max == CLUSTER_VERSION_FLOOR && cluster_version < CLUSTER_VERSION_FLOOR &&
+           !p->fresh;
+}
+
 static void on_report(struct node *n, struct link *l, struct node_peer *p, slice_t op)
 {
-    if (p->version_max < CLUSTER_VERSION_FLOOR) {
+    if (p->version_max < CLUSTER_VERSION_FLOOR || runs_below_floor(n, p, op)) {
         version_exchange_refuse(n, l, p);
         return;
     }
