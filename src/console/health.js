@@ -50,7 +50,7 @@ export const boxClassOf = (state) => ({ up: 'up', 'not ready': 'impaired', unrea
  * Returns true if the group's leader, term, commit index and lags are current.
  * @param {import('./types').Group} group
  */
-export const isCurrent = (group) => isLive() && group.reported !== false;
+export const isCurrent = (group) => isLive() && group.reported;
 
 /**
  * Returns the pairs of running nodes that have no link to each other.

@@ -11,10 +11,10 @@ import { table } from './pager.js';
 const NEARLY_FULL = 0.9;
 
 /** @param {CacheNode} node */
-const shareOf = ({ memory_bytes: used = 0, memory_limit: limit }) => (limit ? used / limit : 0);
+const shareOf = ({ memory_bytes: used, memory_limit: limit }) => (limit ? used / limit : 0);
 
 /** @param {CacheNode} node */
-const usageOf = ({ memory_bytes: used = 0, memory_limit: limit }) => (limit ? `${bytes(used)} of ${bytes(limit)}` : `${bytes(used)}, no limit`);
+const usageOf = ({ memory_bytes: used, memory_limit: limit }) => (limit ? `${bytes(used)} of ${bytes(limit)}` : `${bytes(used)}, no limit`);
 
 /**
  * Returns true if every group that stores keys of the database was reported.
@@ -57,17 +57,15 @@ const nodeCells = (name, node) =>
 export function keyMemory(cache, others) {
   const databases = views.databases?.databases;
   const keys = databases && partialCount(databases.reduce((sum, database) => sum + (database.keys ?? 0), 0), databases.every(isCounted));
-  const measured = cache.nodes.filter((node) => node.memory_bytes !== undefined);
-  const [fullest] = [...measured].sort((a, b) => shareOf(b) - shareOf(a));
-  const complete = !cache.unseen && measured.length === cache.nodes.length;
+  const [fullest] = [...cache.nodes].sort((a, b) => shareOf(b) - shareOf(a));
   const names = (views.cluster?.nodes.map(({ name }) => name) ?? cache.nodes.map(({ node }) => node));
   return [
-    h('dl', { class: 'figures' }, figure('keys', keys), figure('memory on the fullest node', fullest && partialValue(usageOf(fullest), complete), fullest && shareOf(fullest) >= NEARLY_FULL ? 'bad' : ''), others),
+    h('dl', { class: 'figures' }, figure('keys', keys), figure('memory on the fullest node', fullest && partialValue(usageOf(fullest), !cache.unseen), fullest && shareOf(fullest) >= NEARLY_FULL ? 'bad' : ''), others),
     h(
       'div',
       { class: 'split', 'data-key': 'memory' },
       h('div', null, h('h2', null, 'Keys by database'), databaseTable(databases)),
-      h('div', null, h('h2', null, 'Memory by node'), table('Memory by node', ['Node', 'Used of CACHE_MEMORY', 'Usage'], names.map((name) => nodeCells(name, measured.find(({ node }) => node === name))))),
+      h('div', null, h('h2', null, 'Memory by node'), table('Memory by node', ['Node', 'Used of CACHE_MEMORY', 'Usage'], names.map((name) => nodeCells(name, cache.nodes.find(({ node }) => node === name))))),
     ),
   ];
 }

@@ -9,17 +9,6 @@ import { isLive, reportOf, stateOf } from './health.js';
 
 const STATE_CLASSES = { up: 'good', 'not ready': 'bad', unreachable: 'warn', down: 'bad', unknown: 'unknown' };
 
-/**
- * Returns a node's report on itself. Older programs send none, but their metrics contain a part of it.
- * @param {string} name
- * @returns {Partial<import('./types').NodeReport>}
- */
-function factsOf(name) {
-  const values = (isLive() && views.metrics?.nodes.find(({ node }) => node === name)?.values) || {};
-  const version = Object.keys(values).find((series) => series.startsWith('synaxis_build_info'))?.match(/version="([^"]*)"/)?.[1];
-  return reportOf(name) ?? { version, memory_bytes: values.process_resident_memory_bytes, log_bytes: values.synaxis_wal_size_bytes };
-}
-
 /** @param {number | null | undefined} value */
 const size = (value) => (typeof value === 'number' ? bytes(value) : unknown());
 
@@ -36,7 +25,8 @@ function state(node) {
 
 /** @param {Member} node */
 function row(node) {
-  const facts = factsOf(node.name);
+  /** @type {Partial<import('./types').NodeReport>} */
+  const facts = reportOf(node.name) ?? {};
   /** @type {[string, import('./types').Child][]} */
   const cells = [
     ['Node', [node.name, node.zone && h('small', null, ` ${node.zone}`), node.self && isLive() && h('span', { class: 'hint' }, ' in use')]],

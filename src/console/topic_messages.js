@@ -136,11 +136,11 @@ function failure(reason) {
   return [h('bdi', { class: 'name bad' }, first), trace.length > 0 && h('pre', { class: 'value', tabindex: 0 }, trace.join('\n').replace(/^ {4}/gm, ''))];
 }
 
-/** @type {(at: Position, item: Item, canPromote: boolean) => HTMLElement} */
-function card({ topic, group }, { message_id: id, state, deliveries, consumer, remaining_ms: remaining, running_ms: running, reason, died, body, task = {} }, canPromote) {
+/** @type {(at: Position, item: Item) => HTMLElement} */
+function card({ topic, group }, { message_id: id, state, deliveries, consumer, remaining_ms: remaining, running_ms: running, reason, died, body, task = {} }) {
   const [name, shown, attempts] = [body?.task ?? task.name, task.outcome ?? state, deliveries || task.attempts];
   const headers = body && { ...body.headers, pairs: body.headers.pairs.filter(([field]) => field.text !== 'task') };
-  const actions = state === 'dead' ? ['retry', 'discard'] : canPromote ? ({ retrying: ['retryNow'], delayed: ['runNow'], ready: reason ? ['retryNow'] : [] }[state] ?? []) : [];
+  const actions = state === 'dead' ? ['retry', 'discard'] : ({ retrying: ['retryNow'], delayed: ['runNow'], ready: reason ? ['retryNow'] : [] }[state] ?? []);
   /** @type {[string, import('./types').Child][]} */
   const facts = [
     ['Running', typeof running === 'number' && `for ${duration(running)}, since ${dateTime(messages.readAt - running)}`],
@@ -163,12 +163,12 @@ function card({ topic, group }, { message_id: id, state, deliveries, consumer, r
  * Renders the list, and reads it when it is first shown. It then begins with dead letters or retries, if there are any.
  * @param {Name} topic
  * @param {import('./types').GroupPosition | undefined} chosen the consumer group, unless the topic has none
- * @param {{hasStates: boolean, canPromote: boolean, counts: Record<string, number | undefined>, countedAt: number}} known
- *   Without `hasStates`, only dead letters can be listed. A count that is not a finite number is not known.
+ * @param {{isQueue: boolean, counts: Record<string, number | undefined>, countedAt: number}} known
+ *   Of a stream, only dead letters can be listed. A count that is not a finite number is not known.
  */
-export function messageList(topic, chosen, { hasStates, canPromote, counts: queued, countedAt }) {
+export function messageList(topic, chosen, { isQueue, counts: queued, countedAt }) {
   const group = chosen?.group;
-  const states = !hasStates ? ['dead'] : chosen ? [...Object.keys(STATES), ...(group === TASK_GROUP ? ['finished'] : [])] : ['ready', 'delayed'];
+  const states = !isQueue ? ['dead'] : chosen ? [...Object.keys(STATES), ...(group === TASK_GROUP ? ['finished'] : [])] : ['ready', 'delayed'];
   if (states.includes('finished')) {
     if (finishedIds.positions.length === 0) {
       finishedIds.start(topic);
@@ -192,9 +192,9 @@ export function messageList(topic, chosen, { hasStates, canPromote, counts: queu
   return [
     h('div', { class: 'bar states' },
       h('div', { class: 'choice', role: 'group', 'aria-label': 'State' }, states.map(tab)),
-      hasStates && form('find-message', 'Find', textField('message', 'Message ID', { placeholder: 'topic:partition:offset' }))),
+      isQueue && form('find-message', 'Find', textField('message', 'Message ID', { placeholder: 'topic:partition:offset' }))),
     h('div', { class: 'bar' }, messages.buttons('messages'), differs && countedAt > messages.readAt && !messages.loading && h('small', { class: 'warn' }, 'The list has changed since then.'),
       open === 'dead' && Boolean(chosen?.dead) && h('span', { class: 'buttons' }, ['redriveAll', 'discardAll'].map((action) => actionButton(action, { topic, group })))),
-    messages.body(open === 'finished' ? 'the finished tasks' : 'the messages', (items) => (items.length ? h('ul', { class: 'messages' }, items.map((item) => card(at, item, canPromote))) : emptyNote(nothing))),
+    messages.body(open === 'finished' ? 'the finished tasks' : 'the messages', (items) => (items.length ? h('ul', { class: 'messages' }, items.map((item) => card(at, item))) : emptyNote(nothing))),
   ];
 }

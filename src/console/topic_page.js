@@ -16,8 +16,6 @@ import { finishedIds } from './topic_tasks.js';
 /** @typedef {{consumer: Name, node: string, partitions: number[]}} Member */
 
 const REFRESH_MS = 2000;
-const FEATURE_JOBS = 11;
-const FEATURE_RETRY_ORDER = 12;
 
 /** @type {Pager<Name, TopicInfo>} */
 const info = new Pager('topic', async (topic) => ({ content: /** @type {TopicInfo} */ (await readTopic('/topic', topic)), next: null }));
@@ -48,11 +46,10 @@ function groupsOf(topic) {
     const sum = sums.get(textOf(position.group));
     sums.set(textOf(position.group), sum ?? { ...position });
     if (sum) {
-      /** @type {const} */ (['ready', 'in_flight', 'delayed', 'dead']).forEach((field) => (sum[field] += position[field]));
+      /** @type {const} */ (['ready', 'in_flight', 'delayed', 'retrying', 'blocked', 'dead']).forEach((field) => (sum[field] += position[field]));
       /** @type {const} */ (['oldest_ready_ms', 'concurrency', 'rate', 'rate_ms', 'burst']).forEach((field) => (sum[field] = Math.max(sum[field], position[field])));
-      /** @type {const} */ (['retrying', 'blocked']).forEach((field) => (sum[field] = sum[field] === undefined ? undefined : sum[field] + (position[field] ?? 0)));
       const isEndless = [sum, position].some(({ paused, pause_remaining_ms: left }) => paused && !left);
-      sum.pause_remaining_ms = isEndless ? 0 : Math.max(sum.pause_remaining_ms ?? 0, position.pause_remaining_ms ?? 0);
+      sum.pause_remaining_ms = isEndless ? 0 : Math.max(sum.pause_remaining_ms, position.pause_remaining_ms);
       sum.paused ||= position.paused;
       sum.limited ||= position.limited;
     }
@@ -66,8 +63,7 @@ function groupsOf(topic) {
 }
 
 /**
- * Returns the number of messages in each state whose count is known. Before cluster version 12, the count `delayed`
- * cannot be divided into delayed and retrying messages.
+ * Returns the number of messages in each state whose count is known.
  * @param {GroupPosition | undefined} group
  * @param {TopicInfo} topic
  * @returns {Record<string, number | undefined>}
@@ -77,12 +73,8 @@ function countsOf(group, topic) {
     const delayed = topic.partition_list.reduce((sum, part) => sum + part.delayed, 0);
     return { ready: Math.max(0, topic.messages - delayed), delayed };
   }
-  const retrying = group.retrying ?? (group.delayed === 0 ? 0 : NaN);
-  return { ready: group.ready, delayed: group.delayed - retrying, blocked: group.blocked, in_flight: group.in_flight, retrying, dead: group.dead };
+  return { ready: group.ready, delayed: group.delayed - group.retrying, blocked: group.blocked, in_flight: group.in_flight, retrying: group.retrying, dead: group.dead };
 }
-
-/** @type {(value: number) => import('./types').Child} */
-const known = (value) => (Number.isFinite(value) ? count(value) : unknown());
 
 /** @type {(...parts: (string | false | 0)[]) => string} */
 const joined = (...parts) => parts.filter(Boolean).join(', ');
@@ -94,9 +86,9 @@ const options = (topic) =>
 
 /** @type {(topic: Name, sum: GroupPosition, isQueue: boolean) => import('./types').Child[]} */
 const groupCells = (topic, { group, ready, in_flight: flying, delayed, retrying, dead, oldest_ready_ms: oldest, paused, pause_remaining_ms: pausedMs, concurrency, rate, rate_ms: per, burst, limited }, isQueue) => [
-  [h('button', { type: 'button', class: 'select', 'aria-current': textOf(group) === chosenName && 'true', ...act('choose-group', textOf(group)) }, nameOf(group)), paused && [' ', h('span', { class: 'tag warn' }, 'paused'), Boolean(pausedMs) && h('small', null, `until ${dateTime(info.readAt + Number(pausedMs))}`)]],
-  ...[ready, flying, delayed - (retrying ?? 0)].map(known),
-  ...(retrying === undefined ? [] : [h('span', { class: retrying > 0 && 'warn' }, count(retrying))]),
+  [h('button', { type: 'button', class: 'select', 'aria-current': textOf(group) === chosenName && 'true', ...act('choose-group', textOf(group)) }, nameOf(group)), paused && [' ', h('span', { class: 'tag warn' }, 'paused'), Boolean(pausedMs) && h('small', null, `until ${dateTime(info.readAt + pausedMs)}`)]],
+  ...[ready, flying, delayed - retrying].map((value) => count(value)),
+  h('span', { class: retrying > 0 && 'warn' }, count(retrying)),
   h('span', { class: dead > 0 && 'bad' }, count(dead)),
   oldest ? duration(oldest) : '-',
   [joined(concurrency && `${count(concurrency)} at once`, rate && `${count(rate)} per ${exactDuration(per)}, burst ${count(burst)}`) || 'none', limited && [' ', h('span', { class: 'tag warn' }, 'reached')]],
@@ -130,7 +122,7 @@ function workerList(topic, group) {
 /** @param {TopicInfo['partition_list'][number]} part */
 function partitionCells({ partition, group: raft, messages: stored, groups }) {
   const at = groups.find(({ group }) => textOf(group) === chosenName);
-  return [partition, views.cluster?.groups.find(({ group }) => group === raft)?.leader ?? unknown(), count(stored), at ? [known(at.ready), ' / ', count(at.in_flight)] : '-'];
+  return [partition, views.cluster?.groups.find(({ group }) => group === raft)?.leader ?? unknown(), count(stored), at ? [count(at.ready), ' / ', count(at.in_flight)] : '-'];
 }
 
 /** @type {(title: string, group: GroupPosition | undefined, ...children: import('./types').Child[]) => HTMLElement} */
@@ -140,18 +132,15 @@ const section = (title, group, ...children) => h('section', { 'data-key': title 
 function sections(topic, content) {
   const [groups, isQueue, parts] = [groupsOf(content), content.kind === 'queue', content.partition_list];
   const chosen = groups.find(({ group }) => textOf(group) === chosenName) ?? groups.find(({ dead }) => dead) ?? groups.at(0);
-  const version = views.metrics?.nodes[0]?.values.synaxis_cluster_version ?? FEATURE_RETRY_ORDER;
-  const hasStates = isQueue && (chosen ? chosen.limited !== undefined : version >= FEATURE_JOBS);
-  const hasRetries = chosen ? chosen.retrying !== undefined : version >= FEATURE_RETRY_ORDER;
   chosenName = textOf(chosen?.group);
   return [
     h('p', { class: 'hint' }, isQueue ? `${options(content)}.` : `A stream with ${plural(content.messages, 'entry', 'entries')}.`),
     isClusterInDoubt() && h('p', { class: 'warn', 'data-key': 'doubt' }, 'The cluster is not fully reachable, so these figures may be out of date.'),
-    section('Consumer groups', undefined, chosen ? table('Consumer groups', ['Group', 'Ready', 'In flight', ...(hasRetries ? ['Delayed', 'Retrying'] : ['Delayed or retrying']), 'Dead', 'Longest wait', 'Limits', 'Action'], groups.map((group) => groupCells(topic, group, isQueue))) : emptyNote('No consumer group has read from it.')),
+    section('Consumer groups', undefined, chosen ? table('Consumer groups', ['Group', 'Ready', 'In flight', 'Delayed', 'Retrying', 'Dead', 'Longest wait', 'Limits', 'Action'], groups.map((group) => groupCells(topic, group, isQueue))) : emptyNote('No consumer group has read from it.')),
     isQueue && chosen && section('Workers', chosen, workerList(topic, chosen.group)),
     isQueue && section('Schedules', undefined, scheduleList(topic)),
-    section('Messages', chosen, !hasStates && h('p', { class: 'hint' }, isQueue && `Limits, and states other than dead, need cluster version ${FEATURE_JOBS}. `, 'Peek shows all stored messages.'),
-      Boolean(hasStates || (isQueue ? chosen : chosen?.dead)) && messageList(topic, chosen, { hasStates, canPromote: hasRetries, counts: countsOf(chosen, content), countedAt: info.readAt })),
+    section('Messages', chosen, !isQueue && h('p', { class: 'hint' }, 'Peek shows all stored messages.'),
+      Boolean(isQueue || chosen?.dead) && messageList(topic, chosen, { isQueue, counts: countsOf(chosen, content), countedAt: info.readAt })),
     h('details', { 'data-key': 'partitions' }, h('summary', null, plural(parts.length, 'partition')), table('Partitions', ['Partition', 'Leader', 'Stored', 'Ready / in flight'], parts.map(partitionCells))),
   ];
 }

@@ -58,7 +58,7 @@ const pager = new Pager('topic-counts', async () => {
  * @param {import('./types').Topic} topic
  * @returns {Row}
  */
-function liveRow(view, { topic, stream = false, messages, held = 0, groups, reports, truncated, held_reports: heldReports, ready_reports: readyReports }) {
+function liveRow(view, { topic, stream = false, messages, held, groups, reports, truncated, held_reports: heldReports }) {
   const counted = view.unseen === 0 && (!view.truncated_reports || reports === view.reports);
   const complete = counted && !truncated;
   return {
@@ -67,8 +67,8 @@ function liveRow(view, { topic, stream = false, messages, held = 0, groups, repo
     stream,
     stored: messages + held,
     consumers: groups.flatMap(({ members }) => members).length,
-    groups: groups.map((group) => ({ ready: 0, delayed: 0, retrying: 0, paused: 0, ...group, oldest: Math.max(0, ...(group.oldest_ready_seconds ?? [])) })),
-    exact: { stored: counted && heldReports === reports, ready: complete && readyReports === reports, groups: complete, consumers: complete && groups.every(({ members }) => members.length < MEMBERS_SHOWN) },
+    groups: groups.map((group) => ({ ...group, oldest: Math.max(0, ...group.oldest_ready_seconds) })),
+    exact: { stored: counted && heldReports === reports, ready: complete, groups: complete, consumers: complete && groups.every(({ members }) => members.length < MEMBERS_SHOWN) },
   };
 }
 
@@ -84,6 +84,6 @@ export function topicRows(view) {
     pager.start(null);
   }
   pager.keepFresh(REFRESH_MS);
-  // Nodes of an older release report only to the event stream, which also notices a failure first.
+  // The event stream notices a failure first.
   return pager.page?.content.unseen === view.unseen ? pager.page.content : { rows: view.topics.map((topic) => liveRow(view, topic)).filter(isShown), truncated };
 }

@@ -15,8 +15,8 @@ export interface Member {
   resp_port: number;
   leads: number;
   serves: string[];
-  /** Empty if the node has no NODE_ZONE. Older nodes omit it. */
-  zone?: string;
+  /** Empty if the node has no NODE_ZONE. */
+  zone: string;
   silent_ms?: number;
 }
 
@@ -30,9 +30,9 @@ export interface Replica {
 export interface Group {
   group: number;
   leader: string | null;
-  /** False if no leader reported the group, so that the other fields may be out of date. Older leaders omit it. */
-  reported?: boolean;
-  /** The failures that the group survives. `lacking` is 1 if they are fewer than expected. Older leaders omit it. */
+  /** False if no leader reported the group, so that the other fields may be out of date. */
+  reported: boolean;
+  /** The failures that the group survives. `lacking` is 1 if they are fewer than expected. It needs `reported`. */
   survives?: { nodes: number; zones: number; expected_nodes: number; expected_zones: number; lacking: number };
   term: number;
   commit: number;
@@ -96,26 +96,26 @@ export interface ConsumerGroup {
   lag: number;
   in_flight: number;
   dead: number;
-  /** Nodes of an older release omit these four. `paused` counts nodes, and each node adds one age. */
-  ready?: number;
-  delayed?: number;
-  /** The part of `delayed` that has failed before. Nodes before release 0.10.0 omit it. */
-  retrying?: number;
-  paused?: number;
-  oldest_ready_seconds?: number[];
+  /** The part of `delayed` that has failed before. */
+  retrying: number;
+  delayed: number;
+  ready: number;
+  /** The number of nodes at which the consumer group is paused. */
+  paused: number;
+  /** Each node adds one age. */
+  oldest_ready_seconds: number[];
   members: Name[];
-  partitions: { partition: number; lag: number; ready?: number; in_flight: number }[];
+  partitions: { partition: number; lag: number; ready: number; in_flight: number }[];
 }
 
 export interface Topic {
   topic: Name;
   messages: number;
   /** The stored messages that `messages` leaves out, such as delayed and dead ones. */
-  held?: number;
+  held: number;
   stream?: boolean;
-  /** The numbers of nodes that counted `held` exactly, and that counted the ready messages. */
-  held_reports?: number;
-  ready_reports?: number;
+  /** The number of nodes that counted `held` exactly. */
+  held_reports: number;
   partitions: { partition: number; group: number; depth: number }[];
   groups: ConsumerGroup[];
   /** True if partitions or consumer groups were left out to bound the view. */
@@ -141,8 +141,8 @@ export type TopicCounts = {
   partial?: number;
 };
 
-/** A consumer group at one partition. Cluster version 11 omits the optional counts, 10 also the limits, and 9 the readiness. */
-export type GroupPosition = { group: Name; next: string; paused?: boolean; limited?: boolean; retrying?: number; blocked?: number; pause_remaining_ms?: number } & Record<'ready' | 'available' | 'in_flight' | 'delayed' | 'dead' | 'oldest_ready_ms' | 'concurrency' | 'rate' | 'rate_ms' | 'burst', number>;
+/** A consumer group at one partition. */
+export type GroupPosition = { group: Name; next: string; paused: boolean; limited: boolean } & Record<'retrying' | 'blocked' | 'pause_remaining_ms' | 'ready' | 'available' | 'in_flight' | 'delayed' | 'dead' | 'oldest_ready_ms' | 'concurrency' | 'rate' | 'rate_ms' | 'burst', number>;
 
 /** The reply of GET /topic. */
 export type TopicInfo = Record<'messages' | 'max_deliver' | 'visibility_ms' | 'retention_bytes' | 'max_age_ms' | 'backoff_ms' | 'backoff_max_ms', number> & {
@@ -162,9 +162,9 @@ export interface CacheNode {
   bytes: number;
   limit: number;
   limit_of?: 'bytes' | 'lines';
-  /** The node's use of CACHE_MEMORY, and that limit, which is 0 if there is none. Older nodes omit them. */
-  memory_bytes?: number;
-  memory_limit?: number;
+  /** The node's use of CACHE_MEMORY, and that limit, which is 0 if there is none. */
+  memory_bytes: number;
+  memory_limit: number;
 }
 
 export interface CacheView {

@@ -25,9 +25,8 @@
       "node's own site.")                                                                                              \
     X(NOPROTO, 400, "HELLO requested a protocol version other than 2 or 3.", "Request version 2 or 3.")                \
     X(NOSERVICE, 501,                                                                                                  \
-      "No node of this cluster provides the service that the command needs, or the cluster must be upgraded first. "   \
-      "The message says what is missing.",                                                                             \
-      "Send the command to a cluster that has such nodes, or finish the upgrade if the message asks for that.")        \
+      "No node of this cluster provides the service that the command needs. The message says what is missing.",        \
+      "Send the command to a cluster that has such nodes.")                                                            \
     X(LOADING, 503,                                                                                                    \
       "There is no leader yet, it did not answer in time, or the node is recovering. The command was not executed.",   \
       "Retry; this is safe.")                                                                                          \

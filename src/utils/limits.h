@@ -25,8 +25,7 @@ enum {
     LIMIT_KEY_BYTES = 1024,                        /* names of locks and topics, and of keys up to cluster version 8 */
     LIMIT_VALUE_BYTES = 1024 * 1024,               /* one value holds up the loop and the log for under 2 ms */
     LIMIT_LARGE_BYTES = 512 * 1024 * 1024,         /* one value of SET and its like, which travels and lies in parts: Redis' longest */
-    LIMIT_COMMAND_BYTES = 2 * 1024 * 1024,         /* one command, all arguments; as an entry it must fit a frame ... */
-    LIMIT_MANY_BYTES = 128 * 1024 * 1024,          /* ... unless it is done in portions: MSET of a million keys, with 16 bytes a word */
+    LIMIT_COMMAND_BYTES = 2 * 1024 * 1024,         /* one command, all arguments; as an entry it must fit a frame */
     LIMIT_SKIP_BYTES = 512 * 1024 * 1024,          /* an argument that is too long and left out, its connection goes on: Redis' longest */
     LIMIT_INLINE_BYTES = 4 * 1024,                 /* typed by hand; without a newline it must end somewhere */
     LIMIT_ERROR_ECHO_BYTES = 128,                  /* of a client's words in an error: Redis' bound */

@@ -33,13 +33,11 @@ enum { FRAMED_UNIT_BYTES = LIMIT_UNIT_BYTES + 64 * 1024 };
     X(loaded_script_bytes, 16 << 20, LIMIT_LOADED_SCRIPT_BYTES) /* the texts of SCRIPT LOAD that a group stores */ \
     X(eval_script_bytes, 4 << 20, LIMIT_EVAL_SCRIPT_BYTES) /* the texts of EVAL that a group stores */ \
     X(missing_scripts, 16, 256)                      /* the SHAs in the body of UNIT_NEEDS_SCRIPTS */ \
-    X(read_streams, 64, UINT32_MAX)                  /* the streams of one XREAD or XREADGROUP */ \
     X(default_read_entries, 1000, UINT32_MAX)        /* their default COUNT */ \
     X(read_entries, LIMIT_CLAIM_MESSAGES, UINT32_MAX) /* their highest COUNT, and that of XAUTOCLAIM */ \
     X(inline_pending_rows, 10000, UINT32_MAX)        /* a reply to XPENDING that is not fetched in pages */ \
     X(fetched_list_bytes, 16 << 20, UINT32_MAX)      /* where a list of claimed or pending entries is cut off */ \
-    X(message_body_bytes, (32 << 20) - 61, UINT32_MAX) /* in version 8, a chunk less its two heads */ \
-    X(claim_reply_bytes, LIMIT_FRAME_BYTES - 48 * LIMIT_CLAIM_MESSAGES, UINT32_MAX) /* without the deliveries */
+    X(message_body_bytes, (32 << 20) - 61, UINT32_MAX) /* in version 8, a chunk less its two heads */
 
 /* What commands are charged (docs/internals/engine.md, "Budgets"). */
 #define VERSION_PRICES(X) \

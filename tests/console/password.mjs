@@ -7,9 +7,7 @@ const [one, two] = nodes;
 
 /** For a user who may only list locks, other tabs name the missing permission. Job queues follow the user's keys. */
 async function rights() {
-  if ((await redis(one, 'ACL', 'SETUSER', 'bob', 'on', '>his', '~*', '+lock.list', '+cluster.nodes')) !== 'OK') {
-    return; // Users need cluster version 5 or later.
-  }
+  assert.equal(await redis(one, 'ACL', 'SETUSER', 'bob', 'on', '>his', '~*', '+lock.list', '+cluster.nodes'), 'OK');
   const { page, errors } = await open(one, { sentence: '.sentence.warn' });
   await logIn(page, 'bob', 'his');
   await page.getByText('3 of 3 nodes up').waitFor();

@@ -3,7 +3,7 @@
 #include "lock_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy/replay/lock_due_v1.h"
+#include "due_v1_writer.h"
 #include "utils/limits.h"
 
 #include <setjmp.h>

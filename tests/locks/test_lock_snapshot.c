@@ -3,7 +3,7 @@
 #include "../state_machine/full.h"
 
 #include "communication/resp.h"
-#include "nodes/legacy/replay/lock_due_v1.h"
+#include "due_v1_writer.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 #include "utils/limits.h"
 #include "utils/prng.h"

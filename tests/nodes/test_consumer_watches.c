@@ -141,8 +141,8 @@ static void a_resent_request_carries_its_withdrawal(void **state)
     (void)state;
     struct request *r = CONTAINER_OF(o.node->groups[1].pending[true].prev, struct request, in_group);
     uint64_t seq = r->seq;
-    assert_int_equal(r->payload.ptr[1], CLAIM_WAITS | CLAIM_WATCHES | CLAIM_OFFERS);
-    r->payload.ptr[1] = CLAIM_WATCHES | CLAIM_OFFERS;
+    assert_int_equal(r->payload.ptr[1], CLAIM_WAITS | CLAIM_WATCHES);
+    r->payload.ptr[1] = CLAIM_WATCHES;
     request_again(o.node, seq);
     one_run(&o, 20);
     assert_null(request_find(o.node, seq));

@@ -18,13 +18,6 @@ enum { ADMIN = 1, FIRST = 2, SECOND = 3, LARGE = 100000, N_LARGE = 30, N_SMALL =
 #define OTHER "QUEUE.CONSUME t GROUP g CONSUMER other"
 
 static struct one_node o;
-static uint32_t version, groups;
-
-static void set_options(struct node_options *options)
-{
-    options->version_max = version;
-    options->groups = groups;
-}
 
 static void connect_all(void)
 {
@@ -34,16 +27,17 @@ static void connect_all(void)
     one_run(&o, 1000);
 }
 
-static void start(uint32_t at_version, uint32_t partitions)
+static void set_options(struct node_options *options)
 {
-    char command[80];
-    version = at_version;
-    groups = partitions;
+    options->groups = 1;
+}
+
+static void start(void)
+{
     one_options = set_options;
     one_start(&o, 1);
     connect_all();
-    snprintf(command, sizeof command, "QUEUE.CREATE t PARTITIONS %u VISIBILITY 3600000 BACKOFF 0", partitions);
-    assert_string_equal(one_ask(&o, ADMIN, command), "+OK\r\n");
+    assert_string_equal(one_ask(&o, ADMIN, "QUEUE.CREATE t PARTITIONS 1 VISIBILITY 3600000 BACKOFF 0"), "+OK\r\n");
 }
 
 static int end(void **state)
@@ -97,18 +91,10 @@ static void assert_two_replies(const char *consume)
     assert_int_equal(stats().nacked, 0);
 }
 
-static void a_backlog_is_claimed_by_size_at_version_10(void **state)
+static void small_redeliveries_share_a_reply(void **state)
 {
     (void)state;
-    start(FEATURE_SIZED_CLAIMS - 1, 1);
-    publish_mixed("KEY", "k");
-    assert_two_replies(CONSUME);
-}
-
-static void small_redeliveries_share_a_reply_at_version_10(void **state)
-{
-    (void)state;
-    start(FEATURE_SIZED_CLAIMS - 1, 1);
+    start();
     publish(N_SMALL, 10, "KEY", "k");
     for (int i = 0; i < 2; i++) {
         assert_memory_equal(one_ask(&o, FIRST, CONSUME " COUNT 100 VISIBILITY 100"), "*60\r\n", 5);
@@ -119,7 +105,7 @@ static void small_redeliveries_share_a_reply_at_version_10(void **state)
 static void every_kind_of_message_is_claimed_by_size(void **state)
 {
     (void)state;
-    start(FEATURE_SIZED_CLAIMS, 1);
+    start();
     publish_mixed("PRIORITY", "2");
     assert_two_replies(CONSUME " VISIBILITY 1000");
     one_run(&o, 2000);
@@ -143,9 +129,9 @@ static void assert_delivery(const char *reply, int offset, int deliveries)
 }
 
 /* Leaves an uncommitted claim of FIRST for two of three messages. */
-static void begin_claim(uint32_t at_version)
+static void begin_claim(void)
 {
-    start(at_version, 1);
+    start();
     assert_string_equal(one_ask(&o, ADMIN, "QUEUE.ALTER t MAXDELIVER 1"), "+OK\r\n");
     assert_string_equal(one_ask(&o, FIRST, CONSUME " SHARED"), "*0\r\n");
     assert_string_equal(one_ask(&o, SECOND, OTHER " SHARED"), "*0\r\n");
@@ -164,20 +150,17 @@ static const char *commit(void)
 static void a_later_claim_waits_for_a_give_back(void **state)
 {
     (void)state;
-    for (uint32_t v = FEATURE_SIZED_CLAIMS - 1; v <= FEATURE_SIZED_CLAIMS; v++) {
-        begin_claim(v);
-        one_close(&o, FIRST);
-        assert_string_equal(one_ask(&o, SECOND, OTHER " SHARED"), "");
-        assert_delivery(commit(), 0, 1);
-        assert_delivery(one_ask(&o, SECOND, OTHER " SHARED"), 1, 1);
-        one_stop(&o);
-    }
+    begin_claim();
+    one_close(&o, FIRST);
+    assert_string_equal(one_ask(&o, SECOND, OTHER " SHARED"), "");
+    assert_delivery(commit(), 0, 1);
+    assert_delivery(one_ask(&o, SECOND, OTHER " SHARED"), 1, 1);
 }
 
 static void a_message_that_was_passed_is_redelivered_without_losing_an_attempt(void **state)
 {
     (void)state;
-    begin_claim(FEATURE_SIZED_CLAIMS);
+    begin_claim();
     assert_string_equal(one_ask(&o, SECOND, OTHER " SHARED"), "");
     one_close(&o, FIRST);
     assert_delivery(commit(), 2, 1);
@@ -187,27 +170,13 @@ static void a_message_that_was_passed_is_redelivered_without_losing_an_attempt(v
     assert_int_equal(stats().dead, 1);
 }
 
-static void a_consumer_waits_at_several_raft_groups_without_offers(void **state)
-{
-    (void)state;
-    start(FEATURE_SHARED_GROUPS - 1, 4);
-    for (char key[] = "a"; key[0] <= 'p'; key[0]++) {
-        assert_string_equal(one_ask(&o, FIRST, CONSUME " BLOCK 0"), "");
-        publish(1, 10, "KEY", key);
-        one_run(&o, 100);
-        assert_non_null(strstr(one_take(&o, FIRST), "receipt"));
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(a_backlog_is_claimed_by_size_at_version_10, end),
-        cmocka_unit_test_teardown(small_redeliveries_share_a_reply_at_version_10, end),
+        cmocka_unit_test_teardown(small_redeliveries_share_a_reply, end),
         cmocka_unit_test_teardown(every_kind_of_message_is_claimed_by_size, end),
-        cmocka_unit_test(a_later_claim_waits_for_a_give_back),
+        cmocka_unit_test_teardown(a_later_claim_waits_for_a_give_back, end),
         cmocka_unit_test_teardown(a_message_that_was_passed_is_redelivered_without_losing_an_attempt, end),
-        cmocka_unit_test_teardown(a_consumer_waits_at_several_raft_groups_without_offers, end),
     };
     return cmocka_run_group_tests_name("delivery_order", tests, NULL, NULL);
 }

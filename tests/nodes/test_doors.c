@@ -332,27 +332,6 @@ static void test_minority_refuses(void **state)
     one_stop(&o);
 }
 
-/* Nodes that have not been upgraded yet would do something else, or nothing. */
-static void test_what_an_older_cluster_does_not_have(void **state)
-{
-    struct one_node *o = *state;
-    uint32_t rules = o->node->cluster_version;
-    o->node->cluster_version = FEATURE_SCRIPTS - 1;
-    doors_version_changed(o->node);
-    assert_has(one_ask(o, 1, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k"), "-LOADING scripts need version 6 of the cluster, which has 5");
-    assert_string_equal(one_ask(o, 1, "SELECT 1"), "");
-    one_run(o, 2 * o->options.request_timeout_ms);
-    assert_has(one_take(o, 1), "-LOADING the cluster version is too old for databases 1 to 15");
-    assert_string_equal(one_ask(o, 1, "SELECT 0"), "+OK\r\n");
-    one_open(o, 5, DOOR_HTTP);
-    one_send(o, 5, "PUT /value/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n");
-    one_run(o, 10);
-    assert_has(one_take(o, 5), "HTTP/1.1 413 ");
-    o->node->cluster_version = rules;
-    doors_version_changed(o->node);
-    assert_string_equal(one_ask(o, 1, "EXISTS k"), ":0\r\n");
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -374,7 +353,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_pipeline_beyond_the_limit_is_all_answered, begin, end),
         cmocka_unit_test_setup_teardown(test_protocol_error_closes, begin, end),
         cmocka_unit_test_setup_teardown(test_version, begin, end),
-        cmocka_unit_test_setup_teardown(test_what_an_older_cluster_does_not_have, begin, end),
         cmocka_unit_test(test_minority_refuses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

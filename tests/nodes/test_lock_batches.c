@@ -1,7 +1,6 @@
 /* Tests that the lock commands of one turn share log entries (lock_manager/batcher.c), under Raft and PBFT. */
 #include "four_nodes.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_batch.h"
 #include "nodes/node_state.h"
@@ -174,17 +173,11 @@ static void a_batch_needs_the_space_of_its_neediest_operation(void **state)
     buf_fini(&items);
 }
 
-static void refuse_locks_on_a_low_disk(int node, struct node_options *options)
-{
-    (void)node;
-    options->version_max = FEATURE_TENANTS - 1;
-}
-
 /* The acquires and the releases of one turn alternate, and only the acquires are refused. */
 static void a_low_disk_accepts_a_batch_of_releases(void **state)
 {
     (void)state;
-    struct four *f = four_start_raft_with(refuse_locks_on_a_low_disk);
+    struct four *f = four_start_raft();
     four_run(f, 1000);
     for (int node = 0; node < FOUR; node++) {
         set_space(f, 0);
@@ -193,6 +186,9 @@ static void a_low_disk_accepts_a_batch_of_releases(void **state)
         const char *grants = four_take(f, node, 0);
         unsigned long long a = next_token(&grants), b = next_token(&grants);
         set_space(f, 1);
+        for (int i = 0; i < FOUR; i++) {
+            four_node(f, i)->ration.log_bytes = 4 << 20; /* This leaves room for releases, but none for acquires. */
+        }
         char line[64];
         for (int i = 0; i < 2; i++) {
             four_send(f, node, 1, i == 0 ? "LOCK.ACQUIRE c EXCLUSIVE" : "LOCK.ACQUIRE d EXCLUSIVE");
@@ -207,45 +203,6 @@ static void a_low_disk_accepts_a_batch_of_releases(void **state)
         assert_int_equal(stats(f).held_exclusive, 0);
     }
     four_stop(f);
-}
-
-static uint32_t needed_version;
-
-static void stay_below_batches(int node, struct node_options *options)
-{
-    (void)node;
-    options->version_max = needed_version - 1;
-}
-
-/* Replicas would ignore a batch in an entry of the older version, and its clients would time out. */
-static void check_batch_waits_for(uint32_t version, const char *commands)
-{
-    needed_version = version;
-    struct four *f = four_start_raft_with(stay_below_batches);
-    four_run(f, 1000);
-    int leader = leader_of(f), follower = (leader + 1) % FOUR;
-    for (int node = 0; node < FOUR; node++) {
-        four_node(f, node)->opt.version_max = needed_version;
-    }
-    four_node(f, follower)->cluster_version = needed_version;
-    four_send(f, follower, 0, commands);
-    four_run(f, 100);
-    assert_string_equal(four_take(f, follower, 0), "");
-    assert_int_equal(stats(f).refused_malformed, 0);
-    four_node(f, leader)->cluster_version = needed_version;
-    four_run(f, 200);
-    const char *grants = four_take(f, follower, 0);
-    uint64_t first = next_token(&grants);
-    assert_int_equal(next_token(&grants), first);
-    assert_int_equal(stats(f).grants, 2);
-    four_stop(f);
-}
-
-static void a_batch_waits_until_the_leader_has_its_cluster_version(void **state)
-{
-    (void)state;
-    check_batch_waits_for(FEATURE_ENGINE, "LOCK.ACQUIRE a EXCLUSIVE\r\nLOCK.ACQUIRE b EXCLUSIVE");
-    check_batch_waits_for(FEATURE_BATCHED_IDS, "LOCK.ACQUIRE a EXCLUSIVE\r\nLOCK.ACQUIRE b EXCLUSIVE IDEM b");
 }
 
 static void set_waves_of_three(int node, struct node_options *options)
@@ -330,7 +287,6 @@ int main(void)
         cmocka_unit_test(every_command_of_a_batch_gets_its_timeout),
         cmocka_unit_test(a_batch_needs_the_space_of_its_neediest_operation),
         cmocka_unit_test(a_low_disk_accepts_a_batch_of_releases),
-        cmocka_unit_test(a_batch_waits_until_the_leader_has_its_cluster_version),
     };
     return cmocka_run_group_tests_name("lock_batches", tests, NULL, NULL);
 }

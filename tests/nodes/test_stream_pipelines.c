@@ -63,18 +63,6 @@ static int start_write_back(void **state)
     return 0;
 }
 
-static void stay_below_cursors(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_STREAM_CURSORS - 1;
-}
-
-static int start_without_cursors(void **state)
-{
-    start(state, four_start_raft_with(stay_below_cursors));
-    return 0;
-}
-
 static int start_pbft(void **state)
 {
     start(state, four_start());
@@ -407,8 +395,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_xread_has_one_reply_however_it_is_sent, start_pbft, stop),
         cmocka_unit_test_setup_teardown(test_a_blocked_xread_keeps_its_id_while_its_key_changes, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_a_blocked_xread_keeps_its_id_while_its_key_changes, start_pbft, stop),
-        cmocka_unit_test_setup_teardown(test_a_blocked_xread_keeps_its_id_while_its_key_changes, start_without_cursors,
-                                        stop),
         cmocka_unit_test_setup_teardown(test_a_woken_xread_needs_no_further_request, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_a_reader_of_a_hidden_topic_does_not_poll, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_block_counts_from_the_arrival_of_xread, start_raft, stop),

@@ -2,7 +2,9 @@
  * up. */
 #include "one_node.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_internal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -112,29 +114,38 @@ static void a_transaction_with_a_stale_id_that_runs_out_of_time_can_be_retried(v
     assert_non_null(strstr(one_take(o, 1), "\r\ns:"));
 }
 
-static void stay_below_the_engine(struct node_options *options)
+static void use_one_group(struct node_options *options)
 {
-    options->version_max = FEATURE_ENGINE - 1;
     options->groups = 1; /* RENAMENX, COPY and MOVE need both names in one group. */
 }
 
-/* A stream that shared its name with a string at the upgrade has no key, even after the string has been deleted. */
+/* Creates a stream that has been used but has no key, as old data may contain it. */
+static void create_unattached_stream(struct one_node *o, slice_t name)
+{
+    struct topic_row row = {
+        .id = 1, .version = 1, .name = name, .config = {.partitions = 1, .stream = 1}, .groups = &(uint32_t){0}};
+    struct request *r = request_new(o->node, 0, REQUEST_WRITE, false, request_done_ignore);
+    buf_put_u8(&r->payload, SERVICE_QUEUE);
+    queue_put_carried(&r->payload, &(struct queue_head){.kind = QUEUE_OP_OPEN, .req = request_id_of(o->node, r)}, &row,
+                      0);
+    request_submit(o->node, r);
+    one_run(o, 100);
+    topic_part(topic_live(queue_machine(&o->node->groups[0])->sm, row.id), 0)->last_id.ms = 1;
+}
+
+/* A stream that shared its name with a string in old data has no key, even after the string has been deleted. */
 static void a_stream_without_a_key_keeps_its_name_unless_it_is_replaced(void **state)
 {
     static struct one_node node;
     struct one_node *o = *state = &node;
-    one_options = stay_below_the_engine;
+    one_options = use_one_group;
     one_start(o, 1);
     one_options = NULL;
     one_open(o, 1, DOOR_RESP);
     one_run(o, 1000);
-    assert_string_equal(one_ask(o, 1, "XADD s 1-1 f old"), "$3\r\n1-1\r\n");
     assert_string_equal(one_ask(o, 1, "SET s text"), "+OK\r\n");
-    o->options.version_max = CLUSTER_VERSION_NEWEST;
-    one_begin_again(o);
-    one_open(o, 3, DOOR_RESP);
-    one_send(o, 3, "CLUSTER.UPGRADE\r\n");
-    one_run(o, 5000);
+    create_unattached_stream(o, SLICE_LIT("s"));
+    assert_string_equal(one_ask(o, 1, "QUEUE.PUBLISH s old"), "$5\r\ns:0:0\r\n");
     one_open(o, 2, DOOR_RESP);
     assert_non_null(strstr(one_ask(o, 2, "XLEN s"), "-WRONGTYPE"));
     assert_string_equal(one_ask(o, 2, "DEL s"), ":1\r\n");

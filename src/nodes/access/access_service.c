@@ -7,6 +7,7 @@
 #include "communication/resp.h"
 #include "nodes/access/acl_update.h"
 #include "nodes/state_machine/request_origin.h"
+#include "nodes/base_node/membership/version_floor.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/doors/auth/admission.h"
@@ -322,8 +323,8 @@ static void free_read_job(void *what)
     free(job);
 }
 
-/* A node that starts with an unknown file accepts it only if it has exactly the cluster's users. Older cluster versions
- * kept no record of the file, so a node that runs during the upgrade takes it as it is. */
+/* A node that starts with an unknown file accepts it only if it has exactly the cluster's users. Cluster version 12 has
+ * no record of the file, so a node that runs during the upgrade takes it as it is. */
 static void check_file(struct node *n)
 {
     struct access_node *state = access_node(n);
@@ -358,7 +359,7 @@ void access_cron(struct node *n)
 {
     const struct node_group *g = &n->groups[0];
     struct access_node *state = access_node(n);
-    if (n->cluster_version < FEATURE_ACCESS) {
+    if (!floor_is_reached(n)) {
         return;
     }
     freshness_duty(n);

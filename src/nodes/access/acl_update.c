@@ -119,12 +119,6 @@ static void on_computed(struct node *n, struct acl_update *update)
     const struct access_change *x = &update->change;
     if (x->error.len > 0) {
         fail(n, update, "ERR", buf_slice(&x->error));
-    } else if (x->confines && n->cluster_version < FEATURE_DATABASE_RULES) {
-        fail(n, update, "ERR",
-             SLICE_LIT("db= and resetdbs require cluster version 10: upgrade all nodes, then send CLUSTER.UPGRADE"));
-    } else if (x->has_worker && n->cluster_version < FEATURE_OVERDRAFT) {
-        fail(n, update, "ERR",
-             SLICE_LIT("the rule worker requires cluster version 12: upgrade all nodes, then send CLUSTER.UPGRADE"));
     } else if (x->puts.n + x->drops.n == 0) {
         finish(n, update, SLICE_NONE);
     } else {
@@ -162,7 +156,6 @@ static void discard(void *what)
 
 static void compute_change(struct node *n, struct acl_update *update)
 {
-    update->change.marks_creations = n->cluster_version >= FEATURE_USER_CREATIONS;
     update->change.records_files = n->cluster_version >= FEATURE_REVOKED_PASSWORDS;
     update->change.has_requirepass = n->opt.requirepass[0] != '\0';
     if (access_change_is_fast(&update->change)) {
@@ -205,29 +198,8 @@ static void on_read(struct node *n, struct request *r, struct reply a)
     }
 }
 
-/* Ends an update in a cluster below FEATURE_ACCESS. That has only the default user, so there is nothing to read. Its
- * leader may also run a release that does not know the query. */
-static void finish_without_users(struct node *n, struct acl_update *update)
-{
-    if (update->read_only) {
-        finish(n, update, SLICE_NONE);
-        return;
-    }
-    struct buf text = {0};
-    buf_printf(
-        &text,
-        "the cluster version is %u, but ACL users require version %d: upgrade all nodes, then send CLUSTER.UPGRADE",
-        n->cluster_version, FEATURE_ACCESS);
-    fail(n, update, "ERR", buf_slice(&text));
-    buf_fini(&text);
-}
-
 void acl_update_start(struct node *n, struct acl_update *update)
 {
-    if (n->cluster_version < FEATURE_ACCESS) {
-        finish_without_users(n, update);
-        return;
-    }
     update->tries++;
     struct request *r = request_new(n, 0, REQUEST_READ, false, on_read);
     r->arg = update->id;

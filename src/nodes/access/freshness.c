@@ -120,12 +120,8 @@ static void request_confirmation(struct node *n)
     r->wait_ms = renewal_window_ms(n); /* A short REQUEST_TIMEOUT must not make the renewal time out early. */
     freshness_of(n)->in_flight = true;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
-    if (n->cluster_version >= FEATURE_ACCESS_CONFIRM) {
-        buf_put_u8(&r->payload, ACCESS_CONFIRM);
-        buf_put_u64(&r->payload, access_table_of(n)->version);
-    } else {
-        buf_put_u8(&r->payload, ACCESS_READ);
-    }
+    buf_put_u8(&r->payload, ACCESS_CONFIRM);
+    buf_put_u64(&r->payload, access_table_of(n)->version);
     request_submit(n, r);
 }
 
@@ -147,28 +143,12 @@ static void update_lease(struct node *n)
     f->wanted = f->wanted && n->now_ms >= f->renew_ms;
 }
 
-/* Returns true if the leader of group 0 runs a release without users. Such a leader does not know the query, and the
- * cluster cannot have any users while it leads. */
-static bool leader_predates_users(struct node *n)
-{
-    if (n->cluster_version >= FEATURE_ACCESS || consensus_is_bft(n->opt.protocol)) {
-        return false;
-    }
-    const struct node_peer *leader = node_peer_of(n, group_reachable_leader(n, &n->groups[0]));
-    return leader != NULL && leader->version_max < FEATURE_ACCESS;
-}
-
 bool freshness_turn(struct node *n)
 {
     struct freshness *f = freshness_of(n);
     update_lease(n);
     if (f->wanted && !f->in_flight && n->now_ms >= f->retry_ms && group_is_reachable(n)) {
-        if (leader_predates_users(n)) {
-            freshness_confirm(n, n->now_ms);
-            update_lease(n);
-        } else {
-            request_confirmation(n);
-        }
+        request_confirmation(n);
     }
     if (f->awaited && freshness_is_current(n)) {
         f->awaited = false;

@@ -3,7 +3,7 @@
 
 const struct version_limits *doors_limits(const struct node *n)
 {
-    return n->doors->use_engine ? version_limits(n->cluster_version) : &LIMITS_OF_VERSION_8;
+    return version_limits(n->cluster_version > CLUSTER_VERSION_FLOOR ? n->cluster_version : CLUSTER_VERSION_FLOOR);
 }
 
 struct parser call_parser(const struct call *c)
@@ -33,13 +33,6 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
 {
     struct parser p = call_parser(c);
     return parser_name(&p, s, what, max);
-}
-
-/* At cluster version 8, the layouts that have no engine have always refused with NOSERVICE. */
-void engine_refuse_unavailable(struct call *c)
-{
-    bool is_temporary = engine_first_version(c->n) == FEATURE_ENGINE;
-    call_error(c, is_temporary ? "LOADING" : "NOSERVICE", "%s", engine_unavailable_text(c->n));
 }
 
 bool arg_needs_version(struct call *c, const char *what, uint32_t version)

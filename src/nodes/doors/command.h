@@ -110,13 +110,8 @@ size_t name_db_prefix_len(const struct conn *c, slice_t stored);
  * databases. */
 struct group_span database_groups(const struct node *n, uint8_t service, uint32_t database);
 
-/* Switches the connection to a database. Returns false if the database is not 0 and the cluster version is below
- * FEATURE_DATABASES. DATABASES_UNAVAILABLE_TEXT is the error text for that case. */
-bool conn_select(const struct node *n, struct conn *c, uint32_t database);
-
-#define DATABASES_UNAVAILABLE_TEXT                                                                                     \
-    "the cluster version is too old for databases 1 to 15: retry if the cluster has just started; otherwise upgrade "  \
-    "every node and send CLUSTER.UPGRADE"
+/* Switches the connection to a database. */
+void conn_select(struct conn *c, uint32_t database);
 
 /* --- Helpers for handlers (cmd_args.c, commands.c) */
 
@@ -138,22 +133,14 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max);
  * `what` describes the feature in that error. */
 bool arg_needs_version(struct call *c, const char *what, uint32_t version);
 
-/* Refuses a command that exists only in the engine, which the cluster does not use yet. */
-void engine_refuse_unavailable(struct call *c);
-
 /* Creates a request to a group's leader on behalf of this call. `waits` is true if the request may wait for other
- * clients. The caller writes the payload, starting with the service's one-byte ID, and then calls call_submit() or
- * call_send(). */
+ * clients. The caller writes the payload, starting with the service's one-byte ID, and then calls call_submit(). */
 struct request *call_request(struct call *c, uint32_t group, enum request_kind kind, bool waits);
 
 /* Takes ownership of the request, submits it and sets c->later. Its reply fills the call's reply slot, possibly before
  * this function returns. If the client disconnects first, the request is cancelled. Inside EXEC, the request is added
  * to the transaction instead. */
 void call_submit(struct call *c, struct request *r);
-
-/* Submits the request, or adds it to the transaction, without tying it to the reply slot or setting c->later. Use it
- * for a request whose own `done` callback fills the slot. */
-void call_send(struct call *c, struct request *r);
 
 /* Makes the command run alone: no later command of the connection begins until this one is answered. Returns false, and
  * sets c->again, if earlier commands are still unanswered. The handler must then return without doing anything. */

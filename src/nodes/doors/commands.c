@@ -95,11 +95,10 @@ void commands_build(const struct node *n, struct doors *d)
 
 void commands_choose(const struct node *n, struct doors *d)
 {
-    d->use_engine = cluster_uses_engine(n);
     const struct command *cmd;
     for (uint32_t i = 0; (cmd = command_at(i)) != NULL; i++) {
         const struct command **row = &d->table[place_of(d, slice_str(cmd->name))];
-        *row = *row == NULL && !command_is_shared(n, cmd) ? NULL : cmd;
+        *row = *row == NULL && !command_needs_no_service(cmd, &n->layout) ? NULL : cmd;
     }
 }
 
@@ -183,15 +182,6 @@ void call_submit(struct call *c, struct request *r)
     request_submit(c->n, r);
 }
 
-void call_send(struct call *c, struct request *r)
-{
-    if (c->transaction != NULL) {
-        transaction_add_request(c, r);
-    } else {
-        request_submit(c->n, r);
-    }
-}
-
 void door_done(struct node *n, struct request *r, struct reply a)
 {
     metrics_request(&n->metrics, r->metric, r->operation, a.bytes, n->now_ms - r->began_ms);
@@ -222,14 +212,7 @@ bool call_alone(struct call *c)
     }
     c->again = conn->kind == DOOR_RESP && conn->first_slot + 1 < conn->next_slot;
     conn->alone = true;
-    conn->batching = false;
     return !c->again;
-}
-
-/* False: what came before it leaves at the end of this turn, and it cannot go with that. */
-static bool may_follow(struct call *c)
-{
-    return !c->conn->batching || c->cmd->flags & CMD_BATCHABLE || call_alone(c);
 }
 
 /* A connection asks for one command more often than not. */
@@ -300,7 +283,7 @@ bool command_execute(struct call *c)
     strict_redis_note_command(c);
     if ((conn->is_spare && spare_refuses_command(c)) || !command_resolve(c)) {
         conn->multi_refused = true;
-    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && !client_pause_holds(c) && (takes_turn_itself(c) || has_turn(c))) {
+    } else if (admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && !client_pause_holds(c) && (takes_turn_itself(c) || has_turn(c))) {
         begin(c);
         if (conn->sentinel_only) {
             sentinel_port_run(c);

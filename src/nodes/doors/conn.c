@@ -228,7 +228,7 @@ void conn_pause(struct node *n, struct conn *c)
 
 static bool waits_alone(const struct conn *c)
 {
-    return c->alone && !c->batching && c->first_slot < c->next_slot;
+    return c->alone && c->first_slot < c->next_slot;
 }
 
 /* Pauses a connection that has `unread` bytes of commands left. Behind a blocked command the socket is still read for a

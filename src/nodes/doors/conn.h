@@ -178,9 +178,6 @@ struct conn {
     bool held_by_pause; /* the next command waits for the end of a CLIENT PAUSE */
     /* If true, no further command begins until all reply slots have been filled and written (call_alone). */
     bool alone;
-    /* An exception to `alone`: CMD_BATCHABLE commands may still join the batch that is submitted at the end of this
-     * turn. */
-    bool batching;
     /* If true, the replies that order the client after other clients are held for service_api.reply_held: those to
      * writes, scripts, transactions, WATCH and lock commands. Blocking pops arrange their own wait. */
     bool holds_replies;

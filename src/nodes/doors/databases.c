@@ -58,16 +58,11 @@ struct group_span database_groups(const struct node *n, uint8_t service, uint32_
 
 /* --- SELECT and SWAPDB */
 
-/* Databases need FEATURE_DATABASES because FLUSHDB and SCAN on an older node would treat all databases as one. */
-bool conn_select(const struct node *n, struct conn *c, uint32_t database)
+void conn_select(struct conn *c, uint32_t database)
 {
-    if (database != 0 && n->cluster_version < FEATURE_DATABASES) {
-        return false;
-    }
     c->db = (uint8_t)database;
     c->selected |= database != 0;
     admission_selected(c);
-    return true;
 }
 
 static void handle_select(struct call *c)
@@ -82,9 +77,8 @@ static void handle_select(struct call *c)
         call_error(c, "ERR",
                    digits && (s.len == 1 || s.ptr[0] != '0') ? "DB index is out of range"
                                                              : "value is not an integer or out of range");
-    } else if (!conn_select(c->n, c->conn, database)) {
-        call_error(c, "LOADING", DATABASES_UNAVAILABLE_TEXT);
     } else {
+        conn_select(c->conn, database);
         resp_simple(c->reply, "OK");
     }
 }

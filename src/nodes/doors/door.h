@@ -65,7 +65,6 @@ struct doors {
     void *priv[SERVICE_IDS];   /* what each service keeps of clients (service_api.h), by its id */
     const struct command **table; /* open addressing by hash of the lower-case name */
     uint32_t table_mask;
-    bool use_engine;                           /* false while the table has the rows of legacy/ (commands_choose) */
     struct command_stats *stats; /* command_stats.h */
     struct { char word[32]; uint64_t count; } errors[256]; /* answered, by their first word, which scripts may invent */
     struct buf scratch;
@@ -150,7 +149,7 @@ uint32_t conn_failed_logins(struct node *n, const struct conn *c);    /* of late
 void log_unauthenticated(struct node *n, const struct conn *c, const char *what);
 
 /* cmd_client.c */
-/* Returns the limits for this node's clients. A cluster that does not run the engine keeps those of version 8. */
+/* Returns the limits for this node's clients. They do not depend on whether the floor version has been reached. */
 const struct version_limits *doors_limits(const struct node *n);
 /* Replaces one of the connection's names, such as c->name. An empty value frees it. */
 void client_store_name(struct node *n, struct conn *c, struct buf *name, slice_t value);
@@ -171,7 +170,7 @@ uint64_t clients_limit(const struct node *n);                          /* that t
 /* commands.c */
 void commands_build(const struct node *n, struct doors *d);
 void commands_fini(struct doors *d);
-void commands_choose(const struct node *n, struct doors *d); /* switches to the command engine once the cluster version allows it */
+void commands_choose(const struct node *n, struct doors *d); /* adds the commands that the cluster's layout offers without their service */
 const struct command *command_find(const struct doors *d, slice_t name);
 struct command_stats *command_stats_of(const struct doors *d, slice_t name); /* there is such a command */
 

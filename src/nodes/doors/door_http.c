@@ -274,14 +274,12 @@ static bool from_another_site(struct http_call *h)
 }
 
 /* ?db=3, of any request. False: it was refused. */
-static bool in_its_database(struct http_call *h, bool sound, bool there)
+static bool in_its_database(struct http_call *h, bool sound)
 {
     if (!sound) {
         http_refuse(h, 400, "ERR", NULL, "db must be a number from 0 to %d", DATABASES - 1);
-    } else if (!there) {
-        http_refuse(h, 503, "LOADING", NULL, DATABASES_UNAVAILABLE_TEXT);
     }
-    return sound && there;
+    return sound;
 }
 
 /* Returns true, after replying, if the node is too far into its shutdown to begin the request. */
@@ -298,7 +296,8 @@ static void serve(struct node *n, struct conn *c, const struct http_request *req
 {
     slice_t named;
     uint32_t database = 0;
-    bool sound = !http_query(req, "db", &named) || database_number(named, &database), there = conn_select(n, c, sound ? database : 0);
+    bool sound = !http_query(req, "db", &named) || database_number(named, &database);
+    conn_select(c, sound ? database : 0);
     struct http_call h = {.n = n, .conn = c, .req = req, .slot = conn_alloc_slot(c)};
     struct door_slot *s = conn_slot(c, h.slot);
     s->http_close = !req->keep_alive || n->stopping || req->long_bytes > 0;
@@ -308,7 +307,7 @@ static void serve(struct node *n, struct conn *c, const struct http_request *req
     if (s->http_close && req->long_bytes == 0) {
         conn_close(n, c);
     }
-    if (!http_cors_answer_preflight(&h) && !from_another_site(&h) && !http_refuses_foreign_name(&h) && authorized(&h, l) && !refused_by_drain(&h) && in_its_database(&h, sound, there)) {
+    if (!http_cors_answer_preflight(&h) && !from_another_site(&h) && !http_refuses_foreign_name(&h) && authorized(&h, l) && !refused_by_drain(&h) && in_its_database(&h, sound)) {
         http_route(&h);
     }
     if (req->long_bytes > 0 && c->resp.long_at == 0) { /* nobody takes it */

@@ -43,11 +43,6 @@ uint8_t command_service(const char *name)
     return find_row(slice_str(name), &s) != NULL ? s->id : 0;
 }
 
-bool command_is_shared(const struct node *n, const struct command *cmd)
-{
-    return command_needs_no_service(cmd, &n->layout);
-}
-
 void missing_service_message(const struct node *n, const struct service *s, struct buf *out)
 {
     buf_append_str(out, "this cluster has no ");

@@ -143,9 +143,6 @@ const struct service_api *api_next(const struct service_api *k);
  * returns NULL. */
 const struct service *api_missing_service(const struct node *n, const struct service_api *k);
 
-/* Returns true if the cluster offers the command whether or not it has the service that lists it. */
-bool command_is_shared(const struct node *n, const struct command *cmd);
-
 /* Appends the text of the NOSERVICE error for a service that the cluster lacks. */
 void missing_service_message(const struct node *n, const struct service *s, struct buf *out);
 

@@ -164,8 +164,7 @@ static void submit_batch(struct node *n, struct open_lock_batch *b)
  * dropped if its client disconnects. */
 bool batcher_accepts(const struct call *c, uint32_t group, const struct lock_op *op)
 {
-    return c->transaction == NULL && c->n->cluster_version >= FEATURE_ENGINE &&
-           lock_batch_allows(op, group, c->n->cluster_version) &&
+    return c->transaction == NULL && lock_batch_allows(op, group, c->n->cluster_version) &&
            group_reachable_leader(c->n, &c->n->groups[group]) != 0;
 }
 

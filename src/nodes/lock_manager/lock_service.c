@@ -1,7 +1,6 @@
 /* Connects the lock state machine to the node by implementing the hooks of struct service (service.h). */
 #include "nodes/lock_manager/group_locks.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/lock_manager/doors/lock_door.h"
@@ -344,27 +343,6 @@ enum write_chain locks_write_chain(slice_t payload)
     return kind == LOCK_OP_ACQUIRE || op.kind == LOCK_OP_BATCH ? CHAIN_ACQUIRE : CHAIN_NONE;
 }
 
-static bool has_permits(slice_t payload)
-{
-    slice_t names[LIMIT_ACQUIREALL_NAMES];
-    struct lock_op op;
-    return kind_of(payload) == LOCK_OP_ACQUIRE &&
-           lock_op_decode(slice_of(payload.ptr + 1, payload.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES) &&
-           op.permits != 0;
-}
-
-/* A sender may learn of a new cluster version before the leader does. It must then retry, because replicas ignore a
- * batch or a request with PERMITS in an entry of an older version, and refuse the IDEM ids of a batch. */
-static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
-                            enum forward_status *status)
-{
-    *status = FORWARD_NOT_READY;
-    uint32_t version = cluster_version_of(n, g);
-    return (version < FEATURE_ENGINE && kind_of(a->payload) == LOCK_OP_BATCH) ||
-           (version < FEATURE_SEMAPHORES && has_permits(a->payload)) ||
-           (version < FEATURE_BATCHED_IDS && lock_batch_has_ids(batch_items(a->payload)));
-}
-
 /* A lock's last holder often asks for it again just before the next one releases it, and that release would wait for
  * two flushes. A request that only joins a queue therefore lingers for a second entry, until the end of the next
  * millisecond (node_holds in node.c). */
@@ -522,7 +500,6 @@ const struct service LOCK_SERVICE = {
     .leader_wake_ms = leader_wake_ms,
     .idle_limit_ms = idle_limit_ms,
     .space_needed = space_needed,
-    .intercept_write = intercept_write,
     .write_proposed = write_proposed,
     .reply_format = reply_format,
     .query = query,

@@ -1,7 +1,6 @@
 /* Withdraws and renews the waiting claims that this node has sent. claims.c is the leader's side. */
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/gateways/gateway_outage.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_service.h"
@@ -59,7 +58,7 @@ void claims_renew(struct node *n)
     }
     queue_here(n)->renew_claims_ms = n->now_ms + age_ms / RENEWAL_ROUNDS;
     struct buf old = {0};
-    for (uint32_t i = 0; i < n->opt.groups && n->cluster_version >= FEATURE_LATE_REQUESTS; i++) {
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
         list_each (it, &n->groups[i].pending[true]) {
             const struct request *r = CONTAINER_OF(it, struct request, in_group);
             if (n->now_ms - r->began_ms < age_ms) {
@@ -91,7 +90,7 @@ void claim_is_late(struct request *r)
 }
 
 /* An empty reply or QUEUE_LIMIT is not remembered, so another copy of the claim could still take messages that nobody
- * would receive. The claim is therefore closed and sent again. Replicas of every release then repeat the other copy's
+ * would receive. The claim is therefore closed and sent again. Replicas then repeat the other copy's
  * reply, or else refuse the claim and remember that. */
 bool claim_result_is_final(struct request *r, slice_t *result)
 {

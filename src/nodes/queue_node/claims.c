@@ -6,7 +6,6 @@
  *
  * The claims of one consumer group at one partition compete for the same messages, so they wait in a FIFO queue. Only
  * as many are proposed from its head as the messages can satisfy; the cost of a message does not depend on the rest.
- * An older release's watch waits in the same queues, but is answered without messages instead of being proposed.
  *
  * Invariants: C1 a claim is in the log at most once at a time. C2 each claim is answered, or withdrawn by its asker, or forgotten with the
  * leadership; askers then ask the next leader under the same number (Q2 of base_node/requests.c).
@@ -16,7 +15,6 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/doors/doors.h"
 #include "nodes/queue_node/group_queue.h"
-#include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/queue_node/machine/queue_limits.h"
 
@@ -37,7 +35,7 @@ struct wait_queue {
     struct list to_check; /* in group_queue.queues_to_check if its head may have something to take */
     struct parked_at *at;
     struct list waiting;  /* parked_link.in_queue of the claims that are not in the log, oldest first */
-    struct list offers;   /* the same for the watches with CLAIM_OFFERS, which take no turn */
+    struct list offers;   /* the same for the watches, which take no turn */
     struct list expecting; /* in group_queue.queues_expecting, which counts as one of n_claims */
     uint64_t expected_index; /* a PUBLISH whose message is on offer although it is not applied yet, or 0 */
     uint32_t n_claims;
@@ -61,8 +59,7 @@ struct parked {
     uint64_t seq;
     bool wait;
     bool watch;
-    bool offers;
-    uint8_t level;       /* CLAIM_OFFERS: the one that its node knows */
+    uint8_t level;       /* of a watch: the one that its node knows */
     bool proposed;
     bool registers;      /* It is in the log only to create its consumer, so its turn has not come yet. */
     struct buf op;       /* owned; claim points into it */
@@ -232,7 +229,7 @@ static void parked_free(struct group_queue *q, struct parked *p)
     map_remove(&q->parked_by_req, &p->by_req);
     syn_assert(q->n_parked > 0);
     q->n_parked--;
-    q->n_watches -= p->watch || p->offers;
+    q->n_watches -= p->watch;
     buf_fini(&p->op);
     free(p);
 }
@@ -259,9 +256,8 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
     p->from = from;
     p->seq = seq;
     p->wait = (flags & CLAIM_WAITS) != 0;
-    p->offers = (flags & CLAIM_OFFERS) != 0;
     p->level = flags >> CLAIM_LEVEL_SHIFT;
-    p->watch = (flags & CLAIM_WATCHES) != 0 && !p->offers;
+    p->watch = (flags & CLAIM_WATCHES) != 0;
     struct reader r = reader_of(p->claim.parts);
     for (uint32_t i = 0; i < p->claim.n_parts; i++) {
         uint32_t partition = reader_u32(&r);
@@ -270,13 +266,13 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
         l->claim = p;
         l->queue = wait_queue_get(at_get(q, p->claim.topic, partition), p->claim.group);
         l->queue->n_claims++;
-        list_push_back(p->offers ? &l->queue->offers : &l->queue->waiting, &l->in_queue);
+        list_push_back(p->watch ? &l->queue->offers : &l->queue->waiting, &l->in_queue);
     }
     list_push_back(&q->parked, &p->all);
     map_insert(&q->parked_by_req, &p->by_req, request_id_hash(p->req));
     map_insert(&q->parked_by_requester, &p->by_requester, requester_hash(from, seq));
     q->n_parked++;
-    q->n_watches += p->watch || p->offers;
+    q->n_watches += p->watch;
     return p;
 }
 
@@ -318,15 +314,12 @@ static void found_nothing(struct node *n, struct node_group *g, struct parked *p
     }
 }
 
-/* Answers a watch with CLAIM_OFFERS if its node no longer knows the offer well enough. Returns true if it did. */
+/* Answers a watch if its node no longer knows the offer well enough. Returns true if it did. */
 static bool report_offer(struct node *n, struct node_group *g, struct parked *p)
 {
     const struct queue_sm *sm = queue_machine(g)->sm;
     struct queue_offer offer = queue_sm_offer(sm, &p->claim);
     offer = offer.level == 0 && parked_expects_message(p) ? (struct queue_offer){1, 1} : offer;
-    if (!p->claim.shared) { /* Older releases want only priorities for a member with its own partitions. */
-        offer = (struct queue_offer){offer.level > 1 ? offer.level : 0, 1};
-    }
     if (offer.level == p->level && offer.messages / 2 < p->claim.count) {
         return false;
     }
@@ -337,7 +330,7 @@ static bool report_offer(struct node *n, struct node_group *g, struct parked *p)
     return true;
 }
 
-/* Returns true if it answered one of the queue's watches for offers, which may have freed the queue. */
+/* Returns true if it answered one of the queue's watches, which may have freed the queue. */
 static bool wait_queue_report(struct node *n, struct node_group *g, struct wait_queue *w)
 {
     if (list_empty(&w->offers) || wait_queue_is_covered(g, w)) { /* C3 */
@@ -362,16 +355,11 @@ static bool parked_is_deserted(struct node *n, const struct parked *p)
     return peer == NULL || !peer_linked(peer) || n->now_ms > peer->heard_ms + n->opt.election_ms_max;
 }
 
-/* A watch is answered instead, which frees it and possibly its queues. */
 static enum propose_result parked_propose(struct node *n, struct node_group *g, struct parked *p)
 {
     struct buf payload = {0};
     uint64_t index;
     syn_assert(!p->proposed);
-    if (p->watch) {
-        answer_nothing(n, g, p);
-        return PROPOSE_OK;
-    }
     buf_put_u8(&payload, SERVICE_QUEUE);
     struct reader op = reader_of(buf_slice(&p->op));
     struct queue_head head;
@@ -379,9 +367,6 @@ static enum propose_result parked_propose(struct node *n, struct node_group *g, 
     head.wall_ms = n->wall_ms; /* A claim can make dead letters, which are sorted by this time. */
     queue_put_head(&payload, &head);
     buf_append(&payload, op.p, reader_left(&op));
-    if (claim_needs_max_bytes(queue_machine(g)->sm, &p->claim)) { /* It is the operation's last field. */
-        buf_put_u32(&payload, (uint32_t)bound_of(n->opt.bounds, BOUND_CLAIM_BYTES));
-    }
     uint64_t most = client_memory_reply_limit(n, UINT64_C(2) * LIMIT_UNIT_BYTES) / 2;
     if (p->claim.max_bytes > most) { /* This node builds the reply, and may have far less memory than a gateway. */
         le32_put(payload.ptr + payload.len - sizeof(uint32_t), (uint32_t)most);
@@ -456,7 +441,7 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     }
     struct parked *p = parked_new(group_queue(g), from, seq, payload.ptr[1], op);
     syn_assert(p != NULL);
-    if (p->offers) {
+    if (p->watch) {
         if (!report_offer(n, g, p) && !p->wait) {
             answer_nothing(n, g, p);
         }
@@ -465,10 +450,10 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     const struct queue_sm *sm = queue_machine(g)->sm;
     /* Under PBFT this replica may lag behind a publish that another node has acknowledged. A claim that does not wait is
      * therefore ordered like any read, even if nothing is available here. */
-    bool must_order = consensus_is_bft(n->opt.protocol) && !p->wait && !p->watch;
+    bool must_order = consensus_is_bft(n->opt.protocol) && !p->wait;
     bool yields = p->n_links > 0 && parked_must_yield(g, p, p->links[0].queue);
     bool has_turn = must_order || queue_sm_answered(sm, p->req) || (!yields && queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p));
-    has_turn |= p->wait && !p->watch && parked_expects_message(p);
+    has_turn |= p->wait && parked_expects_message(p);
     p->registers = queue_sm_note_poll(queue_machine(g)->sm, &p->claim, group_log_now(n, g)) && !has_turn;
     if (has_turn || p->registers) {
         switch (parked_propose(n, g, p)) {
@@ -596,7 +581,7 @@ static void wait_queue_follow_publish(struct node *n, struct node_group *g, stru
         w->spare = 0;
     }
     struct parked *p = wait_queue_head(w);
-    if (w->spare == 0 && p != NULL && !p->watch && !parked_is_deserted(n, p) && parked_propose(n, g, p) == PROPOSE_OK) {
+    if (w->spare == 0 && p != NULL && !parked_is_deserted(n, p) && parked_propose(n, g, p) == PROPOSE_OK) {
         w->spare = p->claim.count;
     }
     w->spare -= w->spare > 0;

@@ -216,7 +216,7 @@ void queue_apply(struct node *n, struct node_group *g, const struct applied_op *
 
 static bool has_messages(const struct queue_result *r, slice_t reply)
 {
-    return (r->kind == QUEUE_OP_CLAIM || r->kind == QUEUE_OP_TAKE) && reply.len > 0 && reply.ptr[0] == QUEUE_DONE;
+    return r->kind == QUEUE_OP_CLAIM && reply.len > 0 && reply.ptr[0] == QUEUE_DONE;
 }
 
 static void deliver_results(struct node *n, struct node_group *g)

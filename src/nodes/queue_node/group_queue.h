@@ -92,34 +92,31 @@ static inline uint32_t topics_group(const struct node *n) { return node_groups_o
 enum { CLAIM_OP_AT = 2 };
 enum {
     CLAIM_WAITS = 1,   /* The claim may wait at the leader. */
-    CLAIM_WATCHES = 2, /* The leader replies without messages instead of proposing it. From FEATURE_ENGINE on. */
-    /* Its reply may have been forgotten. The operation is followed by a u64 log time at which the claim did not exist yet.
-     * From cluster version 9 on. */
+    /* Its reply may have been forgotten. The operation is followed by a u64 log time at which the claim did not exist yet. */
     CLAIM_LATE = 4,
-    /* Older releases set the flag 8, which the leader ignores. */
-    /* A watch that ends when the queue_offer has another level than the one in the upper bits of these flags, or twice as
-     * many messages as its count. Its reply is a struct offer_row. From FEATURE_SHARED_GROUPS on. */
-    CLAIM_OFFERS = 16,
+    /* The claim is a watch, which is never proposed. It ends when the queue_offer has another level than the one in the upper
+     * bits of these flags, or twice as many messages as its count. Its reply is a struct offer_row. The flag has two bits. */
+    CLAIM_WATCHES = 2 | 16,
     CLAIM_LEVEL_SHIFT = 5,
 };
 enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader replies at once. */
 
 /* Queries of the queue, after the service byte (queue_node/queries.c). machine/reply_rows.h has the _ROW layouts. Replies: u8 queue_code or topic_code, then
  *   TOPIC      topic row                      LIST       u32 n, then rows
- *   GROUPS     u32 n, then GROUP_ROWs; with by_id, newer programs add a u8 for each: 1 if shared
+ *   GROUPS     u32 n, then GROUP_ROWs, then a u8 for each: 1 if shared
  *   MEMBERS    u32 n, then (MEMBER_ROW, u32 n, u32 partitions)
  *   INFO       u32 n partitions, each: PARTITION_ROW, u32 n groups, then POSITION_ROWs
  *   RANGE      u32 n messages (reply_put_message). With a name: those of its stream, or QUEUE_NO_TOPIC when another topic has it by now
- *   DEAD       u32 n, each: DEAD_ROW, then a message. With by_id (FEATURE_DEAD_LETTER_ORDER), they are in the order of death,
+ *   DEAD       u32 n, each: DEAD_ROW, then a message. With by_id, they are in the order of death,
  *              from the place `first` (queue_sm_next_death) up to the time last.ms, and a message's id is its place
  *   SEEK       u64 offset
- *   PENDING    u32 n PENDING_ROWs    CONSUMERS  u32 n CONSUMER_ROWs
+ *   PENDING    u32 n PENDING_ROWs
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
  *   STATES, SCAN  see machine/queue_states.h. SCAN has its offset and its state in `first`, and its `records` in last.ms
  *   SLOTS      a struct slot_report (machine/queue_limits.h) of the consumer group `name`
  *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
  *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/replay/stream_adoption.c */
-/* What follows TOPIC_UNKNOWN in the reply to QQ_STREAM. NAME_OF_COLLECTION needs FEATURE_REDIS_7_4. */
+/* What follows TOPIC_UNKNOWN in the reply to QQ_STREAM. */
 enum name_use { NAME_OF_NOTHING, NAME_OF_STRING, NAME_OF_COLLECTION };
 
 /* Of a group, also when it has no replica here any more. */
@@ -170,13 +167,8 @@ void queue_claims_drop(struct node_group *g, node_id_t from); /* from 0: all */
 
 /* queue_node/message_replies.c: answers with messages in them */
 enum { MESSAGE_GONE = 255 };                /* the flags of a message that is deleted, and has no body */
-/* As queue_log_read, but it also finds the messages of small streams. If `r` is NULL, the body may be incomplete. */
-enum queue_log_got queue_get_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
-/* Works like queue_get_message, for a reply that can wait. A damaged chunk counts as still loading. */
-enum queue_log_got queue_read_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
-void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m); /* a MESSAGE_ROW */
 bool reply_get_message(struct reader *r, struct queue_message *m);
-/* The result of a claim or take: its deliveries with their messages, sent when they are read. */
+/* The result of a claim: its deliveries with their messages, sent when they are read. */
 void reply_with_deliveries(struct node *n, struct node_group *g, const struct queue_result *r, slice_t reply);
 /* A query that reads messages. from as in pending_read. */
 void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_t from, const struct queue_query *q);

@@ -19,11 +19,10 @@
 
 #include "utils/alloc.h"
 #include "utils/compare.h"
-#include "utils/version_limits.h"
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
 
-void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
+static void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
 {
     struct queue_message row = *m;
     row.offset = offset;
@@ -65,16 +64,11 @@ static void rest_add(struct message_reply *f, const struct delivery *d)
     f->n_rest++;
 }
 
-enum queue_log_got queue_get_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
-{
-    return stream_read_message(queue_machine(g)->sm, queue_machine(g)->log, r, topic, partition, offset, m);
-}
-
 /* What cannot be read now, or is not what was written, is not gone: it is tried again when queue_log has tidied, and another replica is asked to
  * lead meanwhile (node_group.damaged). A consumer sees what was published or nothing (Q2, Q3). */
-enum queue_log_got queue_read_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
+static enum queue_log_got queue_read_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
 {
-    enum queue_log_got got = queue_get_message(g, r, topic, partition, offset, m);
+    enum queue_log_got got = stream_read_message(queue_machine(g)->sm, queue_machine(g)->log, r, topic, partition, offset, m);
     if (got == QUEUE_LOG_DAMAGED) {
         g->damaged = true;
         return QUEUE_LOG_LOADING;
@@ -94,19 +88,12 @@ static enum queue_log_got read_next(struct node_group *g, struct message_reply *
     return reply_admit(g, f, REPLY_LONG) ? queue_read_message(g, &f->reader, f->topic, partition, offset, m) : QUEUE_LOG_LOADING;
 }
 
-/* Returns true if the message must be left for the next reply, because this one would not fit into a frame with it. */
-static bool overflows_frame(const struct node_group *g, const struct message_reply *f, const struct queue_message *m)
-{
-    return f->count > 0 && f->out.len + m->body.len > version_limits(queue_machine(g)->n->cluster_version)->claim_reply_bytes;
-}
-
-/* Other claims can pass the messages that are given back, so a reply is stretched where long replies are possible. */
+/* Other claims can pass the messages that are given back, so a reply is stretched before that happens. */
 static bool claim_reply_is_full(const struct node_group *g, const struct message_reply *f)
 {
     enum { STRETCH = 8, ROW_BYTES = 128 };
     const struct node *n = queue_machine(g)->n;
-    uint64_t stretched = STRETCH * bound_of(n->opt.bounds, BOUND_CLAIM_BYTES) + (f->count + 1ull) * ROW_BYTES;
-    return f->out.len > (n->cluster_version >= FEATURE_LONG_COMMANDS ? stretched : FILL_BYTES_MAX);
+    return f->out.len > STRETCH * bound_of(n->opt.bounds, BOUND_CLAIM_BYTES) + (f->count + 1ull) * ROW_BYTES;
 }
 
 static bool is_stream(const struct node_group *g, uint64_t topic)
@@ -151,23 +138,14 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
         if (got != QUEUE_LOG_OK) {
             m = (struct queue_message){.flags = MESSAGE_GONE, .id = d.id};
         }
-        if (f->gives_back && overflows_frame(g, f, &m)) {
-            rest_add(f, &d);
-            f->left--;
-            continue;
-        }
         queue_put_delivery(&f->out, &d);
         reply_put_message(&f->out, d.receipt.offset, &m);
         f->count++;
         f->left--;
     }
-    f->at = (size_t)(r.p - f->in.ptr);
     le32_put(f->out.ptr + f->count_at, f->count);
-    if (f->kind == QUEUE_OP_CLAIM) {
-        buf_put_u32(&f->out, f->n_rest);
-        buf_append_slice(&f->out, buf_slice(&f->rest));
-    }
-    buf_append(&f->out, r.p, reader_left(&r)); /* TAKE: what follows its deliveries */
+    buf_put_u32(&f->out, f->n_rest);
+    buf_append_slice(&f->out, buf_slice(&f->rest));
     return true;
 }
 
@@ -230,9 +208,6 @@ static bool step_range(struct node_group *g, struct message_reply *f, const stru
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
-        }
-        if (got == QUEUE_LOG_OK && overflows_frame(g, f, &m)) {
-            break;
         }
         if (got == QUEUE_LOG_OK) {
             reply_put_message(&f->out, offset, &m);
@@ -305,9 +280,6 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
         if (got != QUEUE_LOG_OK) {
             m = (struct queue_message){.flags = MESSAGE_GONE, .id = o.d.id};
         }
-        if (overflows_frame(g, f, &m)) {
-            break;
-        }
         m.id = q->by_id ? place : m.id;
         dead_row_put(&f->out, &o.d);
         reply_put_message(&f->out, o.d.offset, &m);
@@ -331,7 +303,7 @@ static bool step_name(struct node_group *g, struct message_reply *f, slice_t nam
 {
     bool there = queue_topic_named(queue_machine(g)->sm, name) != NULL;
     f->found_nothing = !there; /* The deletion of a key that hides the topic wakes no reader. */
-    if (there && queue_machine(g)->n->cluster_version >= FEATURE_STREAM_CURSORS) { /* A key of another type hides the topic from XREAD. */
+    if (there) { /* A key of another type hides the topic from XREAD. */
         there = !cache_has_string(g, name) && !stream_name_is_collection(g, name);
     }
     if (there) {
@@ -446,8 +418,6 @@ static bool wanted(struct node *n, struct node_group *g, struct request_id req, 
 void reply_with_deliveries(struct node *n, struct node_group *g, const struct queue_result *r, slice_t reply)
 {
     struct reader head = reader_of(slice_of(reply.ptr + 1, reply.len - 1));
-    uint64_t next = r->kind == QUEUE_OP_TAKE ? reader_u64(&head) : 0;
-    (void)next;
     node_id_t to = 0;
     if (!wanted(n, g, r->req, reader_u32(&head), &to)) {
         return;
@@ -456,16 +426,12 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
     list_init(&f->link);
     f->from = to;
     f->req = r->req;
-    f->kind = r->kind;
-    f->gives_back = r->kind == QUEUE_OP_CLAIM && !r->sized;
+    f->gives_back = !r->sized;
     f->topic = r->topic;
     f->is_perishable = is_stream(g, r->topic);
     buf_append_slice(&f->in, reply);
     struct reader rd = reader_of(buf_slice(&f->in));
     buf_put_u8(&f->out, reader_u8(&rd));
-    if (r->kind == QUEUE_OP_TAKE) {
-        buf_put_u64(&f->out, reader_u64(&rd));
-    }
     f->left = reader_u32(&rd);
     f->at = (size_t)(rd.p - f->in.ptr);
     count_begin(f);
@@ -489,7 +455,7 @@ void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_
     syn_assert(ok);
     f->next = q->first.ms;
     f->until_ms = q->wait_ms > 0 ? n->now_ms + q->wait_ms : 0;
-    if (q->kind == QQ_RANGE && n->cluster_version >= FEATURE_STREAM_CURSORS) {
+    if (q->kind == QQ_RANGE) {
         f->key = q->topic != 0 && q->wait_ms > 0 ? f->query.ids : f->query.name;
     }
     if (f->key.len > 0) {

@@ -15,7 +15,6 @@ struct message_reply {
     node_id_t from;        /* the node that gets it; 0: this one */
     uint64_t seq;          /* query: the request's number */
     struct request_id req; /* deliveries: whom to answer */
-    enum queue_op_kind kind;
     uint64_t topic;
     struct buf in; /* the result as applied, or the query's bytes */
     size_t at;     /* how far it was read */

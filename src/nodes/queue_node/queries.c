@@ -1,7 +1,6 @@
 /* Queries of the queue, answered by a group's leader after a confirmed read: how they travel, and those that need no message.
  *
  * What reads messages (RANGE, DEAD, SEEK, FETCH) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
@@ -22,8 +21,6 @@ struct rows {
     uint32_t max;
     uint64_t now;
     bool has_readiness; /* INFO: it has READINESS_ROWs. */
-    bool has_limits;    /* INFO: it has LIMITS_ROWs too. */
-    bool has_details;   /* INFO: it has DETAILS_ROWs too. */
     uint32_t partition; /* INFO: the one that is being written */
 };
 
@@ -79,12 +76,6 @@ static void put_readiness(const struct rows *rows, slice_t group)
     if (rows->has_readiness) {
         struct queue_readiness row = queue_sm_readiness(rows->q->sm, rows->topic, rows->partition, group, rows->now, rows->q->n->wall_ms);
         readiness_row_put(rows->out, &row);
-        if (rows->has_limits) {
-            limits_row_put(rows->out, &row);
-        }
-        if (rows->has_details) {
-            details_row_put(rows->out, &row);
-        }
     }
 }
 
@@ -129,14 +120,6 @@ static void put_pending(void *arg, const struct pending_info *p)
     rows->count++;
 }
 
-static void put_consumer(void *arg, const struct consumer_info *c)
-{
-    struct rows *rows = arg;
-    struct buf *out = rows->out;
-    CONSUMER_ROW(ROW_PUT, c);
-    rows->count++;
-}
-
 /* Group 0. */
 static void topics_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
 {
@@ -159,9 +142,7 @@ static void topics_query(struct node_group *g, const struct queue_query *q, uint
         topics_list(queue_machine(g)->topics, q->first.ms, put_topic_row, &rows);
     } else if (q->kind == QQ_GROUPS) {
         topics_groups(queue_machine(g)->topics, q->topic, put_topic_group, &rows);
-        if (q->by_id) {
-            topics_groups(queue_machine(g)->topics, q->topic, put_group_mode, reply);
-        }
+        topics_groups(queue_machine(g)->topics, q->topic, put_group_mode, reply);
     } else {
         topics_members(queue_machine(g)->topics, q->topic, q->name, put_member, &rows);
     }
@@ -187,17 +168,13 @@ static void partition_query(struct node_group *g, const struct queue_query *q, u
     if (q->kind == QQ_INFO) {
         rows.only = q->name;
         rows.has_readiness = q->by_id;
-        rows.has_limits = q->with_limits;
-        rows.has_details = q->with_limits && q->with_details;
         queue_sm_partitions(queue_machine(g)->sm, q->topic, put_partition, &rows);
-    } else if (q->kind == QQ_PENDING && q->by_id) {
+    } else if (q->by_id) {
         queue_sm_pending_one(queue_machine(g)->sm, q->topic, q->partition, q->name, now, q->first.ms, put_pending, &rows);
-    } else if (q->kind == QQ_PENDING) {
+    } else {
         rows.only = q->ids;
         rows.max = q->count;
         queue_sm_pending(queue_machine(g)->sm, q->topic, q->partition, q->name, now, q->first.ms, q->ids.len > 0 ? UINT32_MAX : q->count, put_pending, &rows);
-    } else {
-        queue_sm_consumers(queue_machine(g)->sm, q->topic, q->partition, q->name, now, put_consumer, &rows);
     }
     rows_end(&rows);
 }
@@ -221,8 +198,7 @@ static void stream_query(struct node_group *g, slice_t name, struct buf *reply)
         put_stream_row(&(struct rows){.out = reply, .q = m}, queue_topic_id(t));
     } else {
         buf_put_u8(reply, TOPIC_UNKNOWN);
-        bool is_collection = cluster_version_of(m->n, g) >= FEATURE_REDIS_7_4 && stream_name_is_collection(g, name);
-        buf_put_u8(reply, cache_has_string(g, name) ? NAME_OF_STRING : is_collection ? NAME_OF_COLLECTION : NAME_OF_NOTHING);
+        buf_put_u8(reply, cache_has_string(g, name) ? NAME_OF_STRING : stream_name_is_collection(g, name) ? NAME_OF_COLLECTION : NAME_OF_NOTHING);
     }
 }
 
@@ -273,7 +249,7 @@ static bool stream_members_query(struct node_group *g, const struct queue_query 
 
 static void states_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
 {
-    struct state_query of = {.sm = queue_machine(g)->sm, .topic = q->topic, .now_log_ms = now, .group = q->name, .with_details = q->with_details};
+    struct state_query of = {.sm = queue_machine(g)->sm, .topic = q->topic, .now_log_ms = now, .group = q->name};
     if (q->kind == QQ_STATES) {
         queue_put_states(&of, q->count < LIMIT_STATE_IDS ? q->count : LIMIT_STATE_IDS, q->ids, reply);
     } else {
@@ -300,8 +276,7 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
         }
         return true;
     case QQ_INFO:
-    case QQ_PENDING:
-    case QQ_CONSUMERS: partition_query(g, q, now, reply); return true;
+    case QQ_PENDING: partition_query(g, q, now, reply); return true;
     case QQ_STATES:
     case QQ_SCAN: states_query(g, q, now, reply); return true;
     case QQ_SLOTS: queue_sm_report_slots(queue_machine(g)->sm, q->topic, q->name, reply); return true;

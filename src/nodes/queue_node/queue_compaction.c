@@ -1,7 +1,6 @@
 /* Implements queue_compaction.h. */
 #include "nodes/queue_node/queue_compaction.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/log/queue_log_compaction.h"
 #include "nodes/queue_node/machine/queue_retained.h"
@@ -20,7 +19,7 @@ enum {
 static bool compacts(void *arg)
 {
     const struct queue_machine *m = arg;
-    return m->wanted != NULL ? m->n->cluster_version >= FEATURE_CHUNK_REWRITES : queue_sm_allows_rewrites(m->sm);
+    return m->wanted != NULL || queue_sm_allows_rewrites(m->sm);
 }
 
 static uint64_t count_needed(void *arg, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to, uint64_t *work)

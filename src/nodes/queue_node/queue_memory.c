@@ -1,8 +1,6 @@
 /* Implements queue_memory.h. */
 #include "nodes/queue_node/queue_memory.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 
@@ -19,28 +17,15 @@ uint64_t queue_memory_used(struct node *n)
     return here->memory_bytes;
 }
 
-static enum queue_memory_level level_of(uint64_t used, uint64_t limit)
-{
-    return limit == 0 || used < limit - limit / 8 ? QUEUE_MEMORY_AMPLE
-           : used < limit                         ? QUEUE_MEMORY_SCARCE
-                                                  : QUEUE_MEMORY_FULL;
-}
-
 void queue_memory_duty(struct node *n, struct node_group *g)
 {
     struct leader_entry *entry = &group_queue(g)->memory;
-    if (!group_leads(g) || g->cluster_version < FEATURE_QUEUE_CONTROL || !leader_entry_can_propose(n, g, entry)) {
-        return;
-    }
-    uint64_t limit = cluster_version_of(n, g) < FEATURE_TENANTS ? levels_memory_limit(n, RESOURCE_QUEUES) : 0;
-    uint64_t used = limit != 0 ? queue_memory_used(n) : 0;
-    enum queue_memory_level recorded = queue_sm_memory_level(queue_machine(g)->sm), level = level_of(used, limit);
-    /* The level falls only with a margin, so that it does not change with every message. */
-    if (level > recorded || level_of(used + limit / 32, limit) < recorded) {
+    if (queue_sm_memory_level(queue_machine(g)->sm) != QUEUE_MEMORY_AMPLE && group_leads(g) &&
+        leader_entry_can_propose(n, g, entry)) {
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_QUEUE);
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_MEMORY, .wall_ms = n->wall_ms});
-        buf_put_u8(&op, (uint8_t)level);
+        buf_put_u8(&op, QUEUE_MEMORY_AMPLE);
         leader_entry_propose(n, g, entry, buf_slice(&op));
         buf_fini(&op);
     }

@@ -7,8 +7,8 @@
 /* Returns what the topics of all replicas on this node count against QUEUE_MEMORY. */
 uint64_t queue_memory_used(struct node *n);
 
-/* At a leader, records one level for all databases, if it has changed. From FEATURE_TENANTS on, it only clears that
- * level, which those of recorded_levels.h replace. */
+/* At a leader, clears the level for all databases that old data may contain. The levels of recorded_levels.h replace
+ * it. */
 void queue_memory_duty(struct node *n, struct node_group *g);
 
 #endif

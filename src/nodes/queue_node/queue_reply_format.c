@@ -3,7 +3,6 @@
  * machine/topics.h and group_queue.h. */
 #include "nodes/queue_node/queue_reply_format.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_states.h"
 #include "nodes/queue_node/machine/reply_rows.h"
@@ -37,11 +36,6 @@ static struct reply_format operation_format(slice_t request)
         [QUEUE_OP_GROUP] = "b{q}*",
         [QUEUE_OP_SEEK] = "b{q}*",
         [QUEUE_OP_REDRIVE] = "b{q}",
-        [QUEUE_OP_TRIM] = "b{q}",
-        [QUEUE_OP_ERASE] = "b{q}*",
-        [QUEUE_OP_SET_ID] = "b",
-        [QUEUE_OP_TAKE] = "b{q[" DELIVERY MESSAGE "][q]}*",
-        [QUEUE_OP_AGAIN] = "b",
         [QUEUE_OP_RAISE_FENCE] = "b{q}",
         [QUEUE_OP_RESET_FENCE] = "b{q}",
         [QUEUE_OP_MANAGE_STREAM] = "b",
@@ -71,9 +65,6 @@ static struct reply_format topics_format(slice_t request)
         [TOPIC_OP_RENEW] = "b{[=b{" ASSIGNMENT "}]}*",
         [TOPIC_OP_LEAVE] = "b{" ASSIGNMENT "}",
         [TOPIC_OP_FORGET] = "b*",
-        [TOPIC_OP_END] = "b{[q]}",
-        [TOPIC_OP_EXPIRE] = "b{b}",
-        [TOPIC_OP_RENAME] = "b{q" ROW "}",
     };
     struct reader r = reader_of(request);
     struct topic_head h;
@@ -96,7 +87,6 @@ static struct reply_format query_format(slice_t request)
         [QQ_DEAD] = "b{[" FORMAT(DEAD_ROW) MESSAGE "]}",
         [QQ_SEEK] = "b{q}",
         [QQ_PENDING] = "b{[" FORMAT(PENDING_ROW) "]}",
-        [QQ_CONSUMERS] = "b{[" FORMAT(CONSUMER_ROW) "]}",
         [QQ_FETCH] = "b{[=" MESSAGE "]}",
         [QQ_STREAM] = "b{" ROW "}*",
         [QQ_STREAMS] = "bq[" ROW "]",
@@ -107,17 +97,8 @@ static struct reply_format query_format(slice_t request)
     };
     struct queue_query q;
     bool ok = queue_query_decode(request, &q);
-    if (ok && q.kind == QQ_INFO && q.by_id && q.with_limits && q.with_details) {
-        return (struct reply_format){.text = INFO(FORMAT(READINESS_ROW) FORMAT(LIMITS_ROW) FORMAT(DETAILS_ROW))};
-    }
     if (ok && q.kind == QQ_INFO && q.by_id) {
-        return (struct reply_format){.text = q.with_limits ? INFO(FORMAT(READINESS_ROW) FORMAT(LIMITS_ROW))
-                                                           : INFO(FORMAT(READINESS_ROW))};
-    }
-    if (ok && (q.kind == QQ_STATES || q.kind == QQ_SCAN) && q.with_details) {
-        return (struct reply_format){.text = q.kind == QQ_STATES ? "b{[=" FORMAT(STATE_ROW) FORMAT(RUNNING_ROW) "]}"
-                                                                 : "b{[" FORMAT(STATE_ROW) FORMAT(RUNNING_ROW) "]qq}",
-                                     .n_requested = q.count};
+        return (struct reply_format){.text = INFO(FORMAT(READINESS_ROW))};
     }
     return (struct reply_format){.text = ok ? forms[q.kind] : "*", .n_requested = ok ? q.count : 0};
 }

@@ -271,14 +271,13 @@ static enum space_need space_needed(slice_t payload)
      * it is small, and is needed to forget a consumer group and to subscribe a new consumer. */
     case SERVICE_QUEUE:
         deletes_topic = kind == QUEUE_OP_DROP;
-        frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_TRIM ||
-                kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN || kind == QUEUE_OP_GROUP || kind == QUEUE_OP_SEEK ||
-                kind == QUEUE_OP_PURGE || kind == QUEUE_OP_CONTROL || kind == QUEUE_OP_MANAGE_STREAM;
+        frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_OPEN ||
+                kind == QUEUE_OP_GROUP || kind == QUEUE_OP_SEEK || kind == QUEUE_OP_PURGE || kind == QUEUE_OP_CONTROL ||
+                kind == QUEUE_OP_MANAGE_STREAM;
         break;
     case SERVICE_TOPICS:
-        deletes_topic = kind == TOPIC_OP_DELETE || kind == TOPIC_OP_CONFIRM || kind == TOPIC_OP_END;
-        frees = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_EXPIRE ||
-                kind == TOPIC_OP_FORGET;
+        deletes_topic = kind == TOPIC_OP_DELETE || kind == TOPIC_OP_CONFIRM;
+        frees = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_FORGET;
         break;
     default:
         break;

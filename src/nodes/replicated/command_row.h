@@ -55,10 +55,6 @@ enum command_flags {
     CMD_AUDITED = 16384,
     /* The command may be part of a transaction (multi.h). */
     CMD_TXN_OK = 65536,
-    /* The command applies to keys of any type, as DEL does, and not only to strings. */
-    CMD_ANY_TYPE = 131072,
-    /* The command may be submitted in one batch with the command before it (conn.batching). */
-    CMD_BATCHABLE = 262144,
     /* One argument, the value, may be longer than LIMIT_VALUE_BYTES (struct long_arg_ops in service_api.h). */
     CMD_LONG_ARG = 524288,
     /* Like CMD_AUDITED, for a command that is not one request. Its line is written from its reply (audit_watch). */
@@ -112,8 +108,6 @@ enum command_traits {
      * through key_modified(), collection.h or stream_change(). For a command on keys, TRAIT_FREES and
      * TRAIT_EXPIRY_ONLY imply this. */
     TRAIT_CONDITIONAL = 1 << 22,
-    /* The handler itself refuses a client below the row's cluster version, with the error that releases have given. */
-    TRAIT_CHECKS_VERSION = 1 << 23,
 };
 
 /* The kinds of names that a command's arguments can contain. NAME_STREAM covers both streams and queue topics. */

@@ -14,7 +14,4 @@ uint32_t engine_first_version(const struct node *n);
 /* Returns true if this node sends its clients' commands to the command engine. */
 bool cluster_uses_engine(const struct node *n);
 
-/* Returns why a cluster that does not use the engine yet refuses what exists only there. */
-const char *engine_unavailable_text(const struct node *n);
-
 #endif

@@ -6,7 +6,6 @@
 #include "nodes/doors/auth/access_check.h"
 
 #include "nodes/access/accounts.h"
-#include "nodes/doors/server/cmd_waitaof.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/state_machine/idem.h"
 
@@ -24,7 +23,7 @@ slice_t access_user(const struct conn *c)
 
 uint64_t access_id_user(const struct call *c)
 {
-    return c->n->cluster_version >= FEATURE_SCOPED_IDS ? idem_user(access_user(c->conn)) : 0;
+    return idem_user(access_user(c->conn));
 }
 
 bool access_path_is_probe(const struct http_request *r)
@@ -170,7 +169,7 @@ static bool refuse_by_rights(struct call *c, uint32_t database)
 /* Refuses a command that is newer than the cluster's version, and with it the transaction that it was meant for. */
 static bool refuse_too_new(struct call *c)
 {
-    bool too_new = waitaof_is_refused(c) || !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version);
+    bool too_new = !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version);
     c->conn->multi_refused |= too_new;
     return too_new;
 }
@@ -196,5 +195,5 @@ bool access_refuses_in(struct call *c, uint32_t database)
     }
     return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c, database)) ||
            (conn_is_subscriber(conn) && refuse_subscribed(c)) ||
-           (c->cmd->cluster_version > FEATURE_ENGINE && !(c->cmd->traits & TRAIT_CHECKS_VERSION) && refuse_too_new(c));
+           (c->cmd->cluster_version > CLUSTER_VERSION_FLOOR && refuse_too_new(c));
 }

@@ -12,7 +12,7 @@
 slice_t access_user(const struct conn *c);
 
 /* Returns a hash of the user's name, which keeps this call's idempotency ids (IDEM of locks, ID of messages) apart from
- * those of other users (state_machine/idem.h). Returns 0 while the cluster version is below FEATURE_SCOPED_IDS. */
+ * those of other users (state_machine/idem.h). */
 uint64_t access_id_user(const struct call *c);
 struct access_account;
 

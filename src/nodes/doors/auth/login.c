@@ -301,8 +301,7 @@ enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t passw
     }
     bool same = c->login.user == hash_bytes(n->hash_key, user) && sodium_memcmp(c->login.mac, mac, sizeof mac) == 0;
     c->login = same ? c->login : (struct conn_login){0};
-    if (c->login.refused || n->cluster_version < FEATURE_ACCESS ||
-        (a == access_node(n)->default_account && !has_slow_hash(a))) {
+    if (c->login.refused || (a == access_node(n)->default_account && !has_slow_hash(a))) {
         c->login = (struct conn_login){0};
         user = a != NULL ? user : SLICE_LIT("(unknown)"); /* A name that no user has may be a misplaced password. */
         acl_log_add(n, c, ACL_REASON_AUTH, user, c->kind == DOOR_HTTP ? SLICE_LIT("HTTP") : SLICE_LIT("AUTH"));

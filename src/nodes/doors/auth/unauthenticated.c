@@ -19,14 +19,12 @@ void conn_set_limits(const struct node *n, struct conn *c)
         .bulk_bytes_max =
             authenticated ? (uint32_t)bound_of(n->opt.bounds, BOUND_VALUE_BYTES) : LIMIT_PREAUTH_ARG_BYTES,
         .inline_bytes_max = LIMIT_INLINE_BYTES,
-        .command_bytes_max = authenticated ? LIMIT_MANY_BYTES : LIMIT_PREAUTH_BYTES,
+        .command_bytes_max = authenticated ? client_memory_per_request(n) : LIMIT_PREAUTH_BYTES,
         .skip_bytes_max = authenticated ? LIMIT_SKIP_BYTES : 0,
     };
-    const struct version_limits *limits = doors_limits(n);
-    if (authenticated && limits->runs_to_end) {
-        l.whole_bytes_max = limits->element_bytes;
-        l.args_bytes_max = limits->unit_bytes;
-        l.command_bytes_max = client_memory_per_request(n);
+    if (authenticated) {
+        l.whole_bytes_max = doors_limits(n)->element_bytes;
+        l.args_bytes_max = doors_limits(n)->unit_bytes;
     }
     resp_parser_set_limits(&c->resp, &l);
     c->resp.accepts_long = authenticated;

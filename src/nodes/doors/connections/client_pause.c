@@ -12,7 +12,6 @@
 #include "nodes/doors/connections/client_pause.h"
 
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/stats/command_stats.h"
@@ -366,7 +365,7 @@ void client_pause(struct call *c)
         call_error(c, "ERR",
                    "CLIENT PAUSE is not supported with CONSENSUS_TYPE=pbft, where no single node may stop the others: "
                    "stop the writers instead");
-    } else if (!arg_needs_version(c, "CLIENT PAUSE", FEATURE_REDIS_7_4) || !call_alone(c)) {
+    } else if (!call_alone(c)) {
         return;
     } else if (members_linked(c->n) < c->n->opt.n_members) {
         call_error(c, "ERR",
@@ -383,7 +382,7 @@ void client_pause(struct call *c)
 void client_unpause(struct call *c)
 {
     struct node *n = c->n;
-    if (!consensus_is_bft(n->opt.protocol) && n->cluster_version >= FEATURE_REDIS_7_4) {
+    if (!consensus_is_bft(n->opt.protocol)) {
         begin_epoch(n, n->doors->pause->epoch + 1);
         for (uint32_t i = 0; i < n->n_peers; i++) {
             client_pause_announce(n, &n->peers[i]);

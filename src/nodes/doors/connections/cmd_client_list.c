@@ -221,12 +221,6 @@ static void kill_at_gateways(struct node *n, const struct filter *f)
             killed_users_add(n, f->user, type == PUBSUB, f->age_ms);
         }
     }
-    struct buf names = {0};
-    if (gateways_name_older(n, FEATURE_GATEWAYS + 1, &names)) {
-        node_log(n, LOG_WARN, ABOUT(AUDIT), "CLIENT KILL USER does not reach gateways of release 0.8.0: run it at %.*s",
-                 (int)names.len, (const char *)names.ptr);
-    }
-    buf_fini(&names);
 }
 
 /* The form "CLIENT KILL addr" replies OK. The form with filters replies with the number of closed connections, and

@@ -84,8 +84,7 @@ bool conn_has_big_reply_room(const struct node *n, const struct conn *c)
 static bool is_bounded_by_engine(const struct call *c)
 {
     return (command_uses_engine(c->cmd) || c->joins_engine) && strcmp(c->cmd->group, "string") != 0 &&
-           !(c->cmd->traits & TRAIT_CACHED) && c->conn->kind == DOOR_RESP &&
-           c->n->cluster_version >= FEATURE_STREAM_PIPELINES;
+           !(c->cmd->traits & TRAIT_CACHED) && c->conn->kind == DOOR_RESP;
 }
 
 /* Estimates the size of the connection's next big reply from its earlier ones, or from those of all connections if it

@@ -33,8 +33,7 @@ void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, 
     }
     buf_fini(&head);
     if (c->resp.long_at == 0) {
-        http_refuse(h, 413, "LIMIT", NULL,
-                    "a value may have at most 512 MiB, or 1 MiB until the cluster is upgraded (CLUSTER.UPGRADE)");
+        http_refuse(h, 413, "LIMIT", NULL, "a value may have at most 512 MiB");
         return;
     }
     /* The view converts the command's RESP reply to an HTTP response. It is set only here, because the refusal above is

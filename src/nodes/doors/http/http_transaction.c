@@ -39,7 +39,7 @@ static void http_txn(struct http_call *h)
     struct buf args = {0};
     size_t n = 0;
     bool read = http_body(h, &in, fields), accepted = true;
-    bool ok = read && json_list(&in, "commands", doors_limits(h->n)->unit_commands, &n);
+    bool ok = read && json_list(&in, "commands", UINT32_MAX, &n);
     if (ok && n == 0) {
         http_refuse(h, 400, "ERR", NULL,
                     "commands is missing: it must be a list of commands, each a list of arguments");

@@ -236,7 +236,7 @@ bool archive_handle_subcommand(struct call *c)
                    "regular backups with synaxis backup --verify");
     } else if (c->n->cluster_id == 0) {
         call_error(c, "LOADING", "this node has not joined its cluster yet: retry");
-    } else if (arg_needs_version(c, "a continuous archive", FEATURE_ARCHIVE)) {
+    } else {
         handle(c);
     }
     return true;

@@ -129,16 +129,12 @@ static void handle_raft(struct call *c)
 
 static void handle_pbft(struct call *c)
 {
-    if (c->n->cluster_version < FEATURE_ENGINE) {
-        call_error(c, "ERR",
-                   "under PBFT an online backup needs cluster version 8: upgrade all nodes, or copy all data "
-                   "directories while no node runs (docs/upgrading.md)");
-    } else if ((slice_ieq(c->argv[1], "MANIFEST") && c->argc == 3) || (slice_ieq(c->argv[1], "PART") && c->argc == 4)) {
+    if ((slice_ieq(c->argv[1], "MANIFEST") && c->argc == 3) || (slice_ieq(c->argv[1], "PART") && c->argc == 4)) {
         request_pbft(c);
     } else if (!handle_common(c)) {
         call_error(c, "ERR",
                    "syntax error: under PBFT, CLUSTER.BACKUP takes SETTINGS, MANIFEST index, PART index number, or "
-                   "DONE; synaxis backup sends these from version 0.6.0 on");
+                   "DONE");
     }
 }
 

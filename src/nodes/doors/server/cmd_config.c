@@ -73,9 +73,7 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
         const char *name;
         uint64_t value;
         const char *why;
-    } live[] = {{"proto-max-bulk-len",
-                 n->cluster_version >= FEATURE_LARGE_VALUES ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES,
-                 "this limit is fixed"},
+    } live[] = {{"proto-max-bulk-len", LIMIT_LARGE_BYTES, "this limit is fixed"},
                 {"maxclients", clients_limit(n), BY_SETTING("MAXCLIENTS")},
                 {"port", n->opt.resp_port, "Unable to listen on this port, because " BY_SETTING("RESP_PORT")},
                 {"tcp-keepalive", n->opt.tcp_keepalive_ms / 1000, BY_SETTING("TCP_KEEPALIVE")},
@@ -193,9 +191,7 @@ static void config_get(struct call *c)
     append_latency_options(&l, c->n->doors->latency);
     append_slowlog_options(&l, slowlog_options(c->n));
     visit_number(&l, append_if_matched, "maxmemory", services_memory_limits(c->n).chosen, NULL);
-    if (c->n->cluster_version >= FEATURE_SCRIPT_CONTROL) {
-        visit_number(&l, append_if_matched, WORK_CEILING_NAME, ceiling_work_ms(c->n), NULL);
-    }
+    visit_number(&l, append_if_matched, WORK_CEILING_NAME, ceiling_work_ms(c->n), NULL);
     /* Job queues check maxmemory-policy, so it shows the policy of the connection's database. */
     for (uint32_t i = 0; i <= POLICY_OF_CLUSTER; i++) {
         enum eviction_policy policy = eviction_policy_of(c->n, i == POLICY_OF_CLUSTER ? c->conn->db : i);
@@ -241,8 +237,7 @@ static void refuse(struct call *c, slice_t name, const char *why)
                (const char *)name.ptr, why);
 }
 
-/* Checks the value of an eviction policy, and enters it in `changes`. Without the command engine nothing is evicted, so
- * only the values that say so are accepted. */
+/* Checks the value of an eviction policy, and enters it in `changes`. */
 static bool may_set_policy(struct call *c, uint32_t i, uint32_t database, struct policy_choices *changes)
 {
     enum eviction_policy policy;
@@ -250,12 +245,7 @@ static bool may_set_policy(struct call *c, uint32_t i, uint32_t database, struct
         refuse(c, c->argv[i], "argument(s) must be one of the following: " EVICTION_POLICY_NAMES ", default");
         return false;
     }
-    if (c->n->doors->use_engine) {
-        changes->of[database] = (uint8_t)policy;
-    } else if (policy > POLICY_NOEVICTION) {
-        refuse(c, c->argv[i], engine_unavailable_text(c->n));
-        return false;
-    }
+    changes->of[database] = (uint8_t)policy;
     return true;
 }
 
@@ -287,21 +277,12 @@ static bool parse_memory(slice_t text, uint64_t *bytes)
     return factor != 0 ? !__builtin_mul_overflow(*bytes, factor, bytes) : units_bytes(text, bytes);
 }
 
-/* Checks the value of maxmemory. A cluster that cannot replicate it accepts only the present value. */
+/* Checks the value of maxmemory. */
 static bool may_set_max_memory(struct call *c, uint32_t i, uint64_t *max_memory)
 {
     struct memory_limits limits = services_memory_limits(c->n);
     bool is_default = slice_ieq(c->argv[i + 1], "default");
     uint64_t bytes = 0;
-    if (!c->n->doors->use_engine || c->n->cluster_version < FEATURE_REDIS_7_4) {
-        if (is_default || (units_bytes(c->argv[i + 1], &bytes) && bytes == limits.chosen)) {
-            return true;
-        }
-        refuse(c, c->argv[i],
-               "it can be set from cluster version 9 on: retry if the cluster has just started; otherwise upgrade "
-               "every node and send CLUSTER.UPGRADE, or change the setting CACHE_MEMORY");
-        return false;
-    }
     if (!is_default && !parse_memory(c->argv[i + 1], &bytes)) {
         refuse(c, c->argv[i], "argument must be a memory value");
         return false;
@@ -466,7 +447,7 @@ static void set_work_ceiling(struct call *c)
         refuse(c, c->argv[2], "argument must be a duration from 10 ms to 10 minutes, or 'default'");
     } else if (units_has_capital_m(c->argv[3], advice)) {
         refuse(c, c->argv[2], advice);
-    } else if (arg_needs_version(c, "CONFIG SET " WORK_CEILING_NAME, FEATURE_SCRIPT_CONTROL) && call_alone(c)) {
+    } else if (call_alone(c)) {
         script_control_set_ceiling(c, (uint32_t)ms);
     }
 }

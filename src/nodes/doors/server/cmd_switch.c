@@ -92,18 +92,11 @@ static void compare_secrets(struct call *c)
 
 static void handle_switch(struct call *c)
 {
-    uint32_t version = c->n->cluster_version;
     if (consensus_is_bft(c->n->opt.protocol)) {
         call_error(c, "ERR",
                    "CLUSTER.SWITCH is not supported with CONSENSUS_TYPE=pbft, where no single node may stop the "
                    "others: stop the clients, take a backup and restore it");
-    } else if (version > CLUSTER_VERSION_FIRST && version < FEATURE_SWITCH && node_is_ready(c->n)) {
-        /* Clients retry LOADING, which helps only while a new cluster or node is starting. */
-        call_error(c, "ERR",
-                   "a switch needs cluster version %u, but the cluster has %u: upgrade every node, then run synaxis "
-                   "cluster upgrade",
-                   FEATURE_SWITCH, version);
-    } else if (!arg_needs_version(c, "CLUSTER.SWITCH", FEATURE_SWITCH) || !call_alone(c)) {
+    } else if (!call_alone(c)) {
         return;
     } else if (c->argc == 2 && slice_ieq(c->argv[1], "BEGIN")) {
         request_state(c, (struct switch_state){.phase = SWITCH_SEALING});
@@ -124,7 +117,6 @@ static const struct command ROWS[] = {
     {"CLUSTER.SWITCH", -2, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_switch, "cluster",
      "Seals the cluster for a switch to a standby, so that it refuses clients, or abandons, shows or commits that "
      "switch.",
-     "BEGIN | ABANDON | STATUS | COMPARE points | COMMIT id standby [cluster]", "0.8.0", FEATURE_SWITCH, NO_NAMES,
-     .traits = TRAIT_CHECKS_VERSION},
+     "BEGIN | ABANDON | STATUS | COMPARE points | COMMIT id standby [cluster]", "0.8.0", FEATURE_SWITCH, NO_NAMES},
 };
 const struct command_table cmd_switch_rows = COMMAND_TABLE(ROWS);

@@ -131,6 +131,9 @@ static void handle_waitaof(struct call *c)
 {
     static const struct gather_kind KIND = {
         .size = sizeof(struct disk_wait), .take = on_result, .end = advance, .fini = free_wait, .counted = true};
+    if (waitaof_is_refused(c)) {
+        return;
+    }
     struct waitaof_arguments wanted;
     const char *error = waitaof_parse(c->argv, &wanted);
     if (error != NULL) {
@@ -153,15 +156,13 @@ static void handle_waitaof(struct call *c)
 
 bool waitaof_is_refused(struct call *c)
 {
-    if (c->cmd->fn != handle_waitaof || (c->n->cluster_version >= FEATURE_REDIS_7_4 && !c->n->opt.cache_back)) {
+    if (c->cmd->fn != handle_waitaof || !c->n->opt.cache_back) {
         return false;
     }
     call_error(
-        c, "ERR", "unknown command 'WAITAOF' %s",
-        c->n->opt.cache_back
-            ? "with CACHE_WRITE_POLICY=back, where acknowledged writes may not be in the log yet: use CACHE.FLUSH"
-            : "before cluster version 9: retry if the cluster has just started; otherwise upgrade every node and send "
-              "CLUSTER.UPGRADE");
+        c, "ERR",
+        "unknown command 'WAITAOF' with CACHE_WRITE_POLICY=back, where acknowledged writes may not be in the log "
+        "yet: use CACHE.FLUSH");
     return true;
 }
 

@@ -1,7 +1,7 @@
 /* Names the quotas, and decides which of them a cluster can have (quota_settings.h). */
 #include "nodes/doors/server/quota_settings.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
 
 #include <stdio.h>
 
@@ -23,10 +23,6 @@ struct quota_name quota_name(uint32_t quota)
 
 const char *quota_why_unavailable(const struct node *n, uint32_t quota)
 {
-    if (n->cluster_version < FEATURE_TENANTS) {
-        return "quotas need cluster version 11: retry if the cluster has just started; otherwise upgrade every node "
-               "and send CLUSTER.UPGRADE";
-    }
     struct group_span stores = node_groups_of(n, SERVICE_CACHE);
     struct group_span enforces = node_groups_of(n, RESOURCES[quota / DATABASES].service);
     bool is_apart = quota / DATABASES == RESOURCE_DISK ? n->layout.messages_apart : enforces.first != stores.first;

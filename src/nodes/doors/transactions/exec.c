@@ -315,7 +315,7 @@ void transaction_finish(struct transaction *take_t, struct reply a, bool watch_f
             retry(n, c, t);
         } else if (c != NULL && watch_failed) {
             reply_header(n, c, t, c->proto == 3 ? SLICE_LIT("_\r\n") : SLICE_LIT("*-1\r\n"));
-        } else if (c != NULL && target_is_missing(a) && n->cluster_version >= FEATURE_ENGINE) {
+        } else if (c != NULL && target_is_missing(a)) {
             conn_reply(n, c, t->slot,
                        SLICE_LIT("-LOADING a topic or stream was being created or replaced, and was not ready in time: "
                                  "nothing of the transaction was done, retry\r\n"));
@@ -486,7 +486,7 @@ static void refuse(struct call *c, const struct transaction *t)
  * slots after its own, which call_alone() counts too, belong to the transaction. */
 static bool place(struct call *c, struct transaction *t)
 {
-    if (t->format->place != NULL && t->format->place(t)) {
+    if (t->format->place(t)) {
         c->again = !call_alone(c) && c->conn->first_slot < c->slot;
     }
     return !c->again;

@@ -9,6 +9,7 @@
 #include "nodes/doors/after_commit.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/doors/parked_call.h"
+#include "nodes/doors/server/cmd_waitaof.h"
 #include "nodes/replicated/engine/request_memory.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
@@ -65,9 +66,6 @@ static void update_multi_bytes(struct node *n, struct conn *c)
 bool multi_watch_is_full(const struct call *c)
 {
     size_t bytes = c->conn->multi_state != NULL ? c->conn->multi_state->watched.len : 0;
-    if (!doors_limits(c->n)->runs_to_end) {
-        return bytes > LIMIT_VALUE_BYTES || c->large;
-    }
     for (uint32_t i = 1; i < c->argc; i++) {
         bytes += STEP_MEMORY_BYTES + c->argv[i].len;
     }
@@ -82,8 +80,8 @@ void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, ui
     buf_put_u64(w, index);
     buf_put_u8(w, was);
     c->multi_state->watched_keys = 0;
-    /* EXEC will wait for another group first. That can also happen if the cluster is upgraded in the meantime. */
-    c->multi_state->runs_alone |= (was & WATCH_UNPLACED) != 0 || (n->layout.streams_apart && !n->doors->use_engine);
+    /* EXEC will wait for another group first. */
+    c->multi_state->runs_alone |= (was & WATCH_UNPLACED) != 0;
     update_multi_bytes(n, c);
 }
 
@@ -154,13 +152,7 @@ static bool is_full(struct call *c, const struct multi_state *m, size_t bytes)
     /* EXEC makes several copies, and a gateway may spend half of its memory on clients. */
     uint64_t own_limit =
         c->n->opt.script_memory_bytes != 0 ? max_u64(c->n->opt.script_memory_bytes / 2, REQUEST_BYTES_MIN) : UINT64_MAX;
-    if (!limits->runs_to_end) {
-        if (m->n < limits->unit_commands && queued <= limits->unit_bytes) {
-            return false;
-        }
-        call_error(c, "LIMIT", "a transaction may have at most %u commands and %u MiB: split it into smaller ones",
-                   limits->unit_commands, limits->unit_bytes >> 20);
-    } else if (c->n->opt.is_gateway && args_bytes > own_limit && own_limit < limits->unit_bytes) {
+    if (c->n->opt.is_gateway && args_bytes > own_limit && own_limit < limits->unit_bytes) {
         call_error(c, "LIMIT",
                    "the transaction has more than %u MiB: nothing will be done, split it or raise SCRIPT_MEMORY at "
                    "this gateway",
@@ -177,26 +169,24 @@ static bool is_full(struct call *c, const struct multi_state *m, size_t bytes)
     return true;
 }
 
-/* Returns true, with an error in c->reply, if the command cannot be added to the transaction or the cluster version
- * does not support transactions. `bytes` is the sum of the command's arguments. */
+/* Returns true, with an error in c->reply, if the command cannot be added to the transaction. `bytes` is the sum of
+ * the command's arguments. */
 static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
 {
-    uint32_t cluster_version = c->n->faults->transactions_version;
-    if (c->n->cluster_version < cluster_version) {
-        call_error(c, "LOADING",
-                   "transactions need cluster version %u, but the cluster has version %u: retry if it has just "
-                   "started, or else upgrade every node and send CLUSTER.UPGRADE",
-                   cluster_version, c->n->cluster_version);
-    } else if (!(c->cmd->flags & CMD_TXN_OK) && !after_commit_accepts(c)) {
-        char name[COMMAND_NAME_MAX + 1];
-        command_lower_name(c->cmd, name);
-        const char *reason = absent_command_reason(c->argv[0]);
-        call_error(c, "ERR", NOT_IN_TRANSACTION_TEXT ": '%s'; %s", name,
-                   reason != NULL ? reason : "send it without MULTI");
-    } else {
-        return is_full(c, m, bytes) || !engine_fits_transaction(c, "ERR");
+    if (!(c->cmd->flags & CMD_TXN_OK)) {
+        if (waitaof_is_refused(c)) {
+            return true;
+        }
+        if (!after_commit_accepts(c)) {
+            char name[COMMAND_NAME_MAX + 1];
+            command_lower_name(c->cmd, name);
+            const char *reason = absent_command_reason(c->argv[0]);
+            call_error(c, "ERR", NOT_IN_TRANSACTION_TEXT ": '%s'; %s", name,
+                       reason != NULL ? reason : "send it without MULTI");
+            return true;
+        }
     }
-    return true;
+    return is_full(c, m, bytes) || !engine_fits_transaction(c, "ERR");
 }
 
 uint32_t multi_database(const struct conn *c, const struct multi_state *m)
@@ -243,9 +233,7 @@ static void reply_queued(struct call *c, struct parked_call *parked)
         c->slot == conn->first_slot && !c->large && conn->multi_state != NULL && predict_out_of_memory(c, &is_behind);
     if (full && !is_behind) {
         call_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
-        if (c->n->cluster_version >= FEATURE_TENANTS) {
-            tenants_refuse(&c->n->tenants, c->reply, conn->db != 0 ? conn->db : database_of(c->argv[1]), RESOURCE_KEYS);
-        }
+        tenants_refuse(&c->n->tenants, c->reply, conn->db != 0 ? conn->db : database_of(c->argv[1]), RESOURCE_KEYS);
         conn->multi_refused = true;
     } else if (full && (parked != NULL ? c->n->now_ms < parked->began_ms + CATCH_UP_MS
                                        : !conn->multi_state->has_waited && call_alone(c))) {
@@ -306,7 +294,7 @@ static void handle_exec(struct call *c)
 bool multi_exec_may_overlap(const struct call *c)
 {
     const struct multi_state *m = c->conn->multi_state;
-    return c->cmd->fn == handle_exec && c->n->doors->use_engine && m != NULL && m->n > 0 && !m->runs_alone;
+    return c->cmd->fn == handle_exec && m != NULL && m->n > 0 && !m->runs_alone;
 }
 
 static void handle_discard(struct call *c)

@@ -63,7 +63,7 @@ struct transaction {
     } split;
 };
 
-/* How a transaction is encoded and submitted, which depends on the cluster version. */
+/* How a transaction is encoded and submitted. The command engine implements this in a higher layer. */
 struct transaction_format {
     /* Returns true if EXEC may begin now. Otherwise it sets c->again. */
     bool (*may_begin)(struct call *c);
@@ -72,7 +72,7 @@ struct transaction_format {
     /* Returns false if the operation cannot be part of a transaction. */
     bool (*add_step)(struct transaction *t, const struct transaction_step *s);
     /* Requires the groups that depend on all steps together. Returns true if the transaction may not overlap with other
-     * commands of its connection. It may be NULL. */
+     * commands of its connection. */
     bool (*place)(struct transaction *t);
     /* Sends the transaction, sets c->later, and arranges for transaction_finish() to be called once. */
     void (*submit)(struct call *c, struct transaction *t);

@@ -144,16 +144,12 @@ static void put_led_groups(struct node *n, struct buf *b)
     buf_append_str(b, "]}");
 }
 
-/* Returns true if every member reports that it is ready and reaches all others. Programs that are too old to report are
- * judged by their link to this node alone. */
+/* Returns true if every member reports that it is ready and reaches all others. */
 static bool members_are_healthy(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        node_id_t id = n->opt.members[i].id;
-        const struct node_peer *p = node_peer_of(n, id);
-        slice_t report = views_part_of(n, &NODES_VIEW, id);
-        bool too_old = p != NULL && peer_linked(p) && p->version_max < FEATURE_ENGINE;
-        if (!too_old && (report.len == 0 || json_number_of(report, "problems") > 0)) {
+        slice_t report = views_part_of(n, &NODES_VIEW, n->opt.members[i].id);
+        if (report.len == 0 || json_number_of(report, "problems") > 0) {
             return false;
         }
     }

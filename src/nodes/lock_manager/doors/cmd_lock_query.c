@@ -39,8 +39,7 @@ static void handle_lock_verify(struct call *c)
     if (arg_name(c, q.resource, "the resource", LIMIT_KEY_BYTES) &&
         arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token) && lock_parse_mode(&p, c->argv[3], &q.mode) &&
         arg_name(c, q.owner, "the owner", 4 * LIMIT_OWNER_BYTES) &&
-        (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES)) &&
-        arg_needs_version(c, "LOCK.VERIFY", FEATURE_VERIFY_HOLDER)) {
+        (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES))) {
         ask_about_resource(c, &q);
     }
 }

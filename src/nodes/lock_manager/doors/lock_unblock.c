@@ -63,6 +63,6 @@ static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner,
 
 void lock_wait_begin(const struct call *c)
 {
-    call_may_block(c, c->n->cluster_version >= FEATURE_REPORTED_WAITS ? BLOCKED_PLACING : BLOCKED_WAITING);
+    call_may_block(c, BLOCKED_PLACING);
     blocked_set_owner(c->n, c->conn, c->slot, end_wait, NULL);
 }

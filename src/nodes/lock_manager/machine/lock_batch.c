@@ -12,18 +12,6 @@ bool lock_batch_allows(const struct lock_op *op, uint32_t group, uint32_t cluste
            (op->session == 0 || group == 0) && (op->idem.len == 0 || cluster_version >= FEATURE_BATCHED_IDS);
 }
 
-bool lock_batch_has_ids(slice_t items)
-{
-    struct lock_op op;
-    slice_t resource;
-    for (struct reader r = lock_batch_reader(items); reader_left(&r) > 0 && lock_batch_next(&r, &op, &resource);) {
-        if (op.idem.len > 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 uint32_t lock_batch_count(slice_t items)
 {
     return items.len > 0 ? items.ptr[0] : 0;

@@ -83,18 +83,6 @@ static void end_one(struct lock_sm *sm, struct due *d)
     }
 }
 
-bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms, slice_t horizon, struct buf *out)
-{
-    if (lock_sm_next_due_ms(sm) > now_log_ms) {
-        return false;
-    }
-    if (cluster_version == CLUSTER_VERSION_FIRST) {
-        return lock_sm_due(sm, now_log_ms, LOCK_DUE_ITEMS_MAX, out);
-    }
-    lock_op_encode(out, &(struct lock_op){.kind = LOCK_OP_DUE, .items = horizon});
-    return true;
-}
-
 void lock_end_due(struct lock_sm *sm, slice_t items)
 {
     if (sm->cluster_version == CLUSTER_VERSION_FIRST) {

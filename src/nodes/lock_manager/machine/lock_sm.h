@@ -34,7 +34,7 @@ enum lock_op_kind {
     LOCK_OP_SESSION_DROP,     /* session: another group frees everything of an ended session; idempotent */
     LOCK_OP_SESSION_DETACHED, /* session, group: group 0 records that `group` has confirmed the end */
     LOCK_OP_DUE,              /* leader, with its horizon: lock TTLs, MAXHOLDs, waits and sessions end whose time came, at most
-                               * LIMIT_DUE_PER_ENTRY. Under CLUSTER_VERSION_FIRST those in items (lock_sm_due) */
+                               * LIMIT_DUE_PER_ENTRY. Under CLUSTER_VERSION_FIRST those in items */
     LOCK_OP_VICTIM,           /* leader: refuse the waiting request `target` as deadlocked across groups; reason = the cycle */
     LOCK_OP_RESTART_TTLS,             /* leader: nobody could renew for a while, every TTL runs in full again; not under CLUSTER_VERSION_FIRST */
     LOCK_OP_HEARTBEAT,             /* the node that asks is there: what it asked for goes on waiting; not before FEATURE_BFT */
@@ -65,7 +65,7 @@ struct lock_op {
     slice_t reason;
     struct request_id target;
     uint32_t group;
-    slice_t items;            /* LOCK_OP_DUE: its horizon, or encoded by lock_sm_due. LOCK_OP_BATCH: by lock_batch_add */
+    slice_t items;            /* LOCK_OP_DUE: its horizon, or version 1's list. LOCK_OP_BATCH: by lock_batch_add */
     slice_t key;              /* of the lock (lock_signature.h), or empty; not before FEATURE_HOLDER_KEYS */
     slice_t signature;            /* with a key: that the sender knows its secret */
     slice_t signed_bytes;           /* decode: what the proof is about */
@@ -160,11 +160,8 @@ void lock_sm_apply_steps(struct lock_sm *sm, uint64_t index, uint64_t term, uint
 /* Grants the released locks to their waiters. It must follow the last lock_sm_apply_steps() of a transaction. */
 void lock_sm_end_txn(struct lock_sm *sm);
 
-/* CLUSTER_VERSION_FIRST, on becoming leader: what LOCK_OP_RESTART_TTLS does, for this replica alone (K5, "a new leader never shortens a TTL"). */
+/* Restarts every TTL, as LOCK_OP_RESTART_TTLS and a PBFT view change do (locks.md, K5). */
 void lock_sm_lead(struct lock_sm *sm, uint64_t now_log_ms);
-enum { LOCK_DUE_ITEMS_MAX = 256 };
-/* Appends the DUE operation that a leader of this cluster version proposes. Returns false if nothing is due. */
-bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms, slice_t horizon, struct buf *out);
 uint64_t lock_sm_next_due_ms(const struct lock_sm *sm); /* log time; UINT64_MAX: never */
 /* Like lock_sm_next_due_ms, for one class. The deadlines of waiters are fixed, and all others are renewable. */
 uint64_t lock_sm_class_due_ms(const struct lock_sm *sm, enum deadline_class which);

@@ -30,7 +30,7 @@ static bool uses_default_backoff_max(const struct call *c)
             return false;
         }
     }
-    return c->n->cluster_version >= FEATURE_BACKOFF_ROOM;
+    return true;
 }
 
 /* A new BACKOFF without BACKOFFMAX keeps an existing topic's maximum, unless that was derived from the old BACKOFF, or would
@@ -100,7 +100,7 @@ static bool placement_option(struct call *c, enum topic_placement wanted, enum t
         return false;
     }
     *placement = wanted;
-    return arg_needs_version(c, wanted == TOPIC_SPREAD ? "SPREAD" : "COLOCATE", FEATURE_PLACEMENT);
+    return true;
 }
 
 static bool config_options(struct call *c, bool is_new, struct topic_config *o, enum topic_placement *placement)
@@ -140,12 +140,12 @@ static void send_change(struct multi *m, enum topic_op_kind kind)
     request_submit(m->n, r);
 }
 
-/* Returns the other BACKOFFMAX that an existing topic may have for a creation to succeed, or 0. Before FEATURE_BACKOFF_ROOM,
- * omitting the option was the same as naming its old default, and a program may create its topic in both ways. */
+/* Returns the other BACKOFFMAX that an existing topic may have for a creation to succeed, or 0. A topic in old data
+ * may have the former default, which did not grow with BACKOFF, and a program may name that default or omit the option. */
 static uint32_t equivalent_backoff_max(const struct call *c, const struct topic_config *o)
 {
     uint32_t before = (uint32_t)max_u64(o->backoff_ms, BACKOFF_MAX_MS), now = default_backoff_max(o->backoff_ms);
-    if (c->n->cluster_version < FEATURE_BACKOFF_ROOM || before == now) {
+    if (before == now) {
         return 0;
     }
     return uses_default_backoff_max(c) ? before : o->backoff_ms_max == before ? now : 0;
@@ -260,7 +260,7 @@ static void end_created(struct multi *m, struct buf *reply)
 {
     if (m->out.len > 0) {
         buf_append_slice(reply, buf_slice(&m->out));
-    } else if (m->stale > 0 && m->sum == 0 && !topics_exclude_streams(m->n) && cluster_uses_engine(m->n)) {
+    } else if (m->stale > 0 && m->sum == 0 && !topics_exclude_streams(m->n)) {
         resp_error(reply, "UNCERTAIN", "the topic is created, but the group of its name has not confirmed it: send the command again");
     } else {
         resp_simple(reply, "OK");
@@ -272,7 +272,7 @@ static void change_topic(struct call *c, struct topic_ref *t, enum topic_op_kind
     struct multi *m = multi_new(c, t, topic_changed, kind == TOPIC_OP_CREATE ? end_created : end_ok);
     buf_append_slice(&m->name, c->argv[1]);
     topic_put_create(&m->side, &(struct topic_create){.name = c->argv[1], .config = *config, .placement = placement});
-    if (kind == TOPIC_OP_CREATE && !topics_exclude_streams(c->n) && cluster_uses_engine(c->n)) { /* A stream may have the name. */
+    if (kind == TOPIC_OP_CREATE && !topics_exclude_streams(c->n)) { /* A stream may have the name. */
         struct queue_query q = {.kind = QQ_STREAM, .name = c->argv[1]};
         m->sees_missing = true;
         request_submit(c->n, multi_query(m, node_stream_group(c->n, q.name), PART_OF_KEYS, &q));
@@ -308,7 +308,7 @@ static void manage_stream(struct call *c, struct topic_ref *t, const struct topi
 
 static void handle_queue_create(struct call *c)
 {
-    struct topic_config config = topic_defaults(c->n, false);
+    struct topic_config config = topic_defaults(c->n);
     enum topic_placement placement = TOPIC_DEFAULT_PLACEMENT;
     if (arg_name(c, c->argv[1], "the topic", LIMIT_KEY_BYTES) && config_options(c, true, &config, &placement)) {
         change_topic(c, topic_named(c->n, c->argv[1]), TOPIC_OP_CREATE, &config, placement);
@@ -322,7 +322,7 @@ static void handle_queue_alter(struct call *c)
         struct topic_config config = t->config;
         enum topic_placement placement = TOPIC_DEFAULT_PLACEMENT;
         if (config_options(c, false, &config, &placement)) {
-            topic_is_key(c->n, t) ? manage_stream(c, t, &config) : change_topic(c, t, TOPIC_OP_ALTER, &config, placement);
+            topic_is_key(t) ? manage_stream(c, t, &config) : change_topic(c, t, TOPIC_OP_ALTER, &config, placement);
         }
     }
 }
@@ -363,7 +363,7 @@ static void handle_queue_delete(struct call *c)
     if (t == NULL) {
         return;
     }
-    if (topic_is_key(c->n, t)) {
+    if (topic_is_key(t)) {
         manage_stream(c, t, NULL);
         return;
     }
@@ -391,7 +391,7 @@ static void publish_one(struct call *c, struct topic_ref *t, slice_t payload, co
     struct publish_item it = publish_item_of(payload, o, c->n->wall_ms, &queue_doors(c->n)->body);
     it.user = o->id.len > 0 ? access_id_user(c) : 0;
     it.partition = topic_partition_of(c->n, t, o->has_key ? &o->key : NULL, o->id);
-    publish_add(c, t, &it, VIEW_MESSAGE_ID, all, at);
+    publish_add(c, t, &it, all, at);
 }
 
 static void handle_queue_publish(struct call *c)
@@ -537,13 +537,13 @@ static bool local_member_options(struct call *c, struct local_member_options *m,
         call_error(c, "ERR", "syntax error: GROUP and CONSUMER must be given");
         return false;
     }
-    return !m->shared || arg_needs_version(c, "SHARED", FEATURE_SHARED_GROUPS);
+    return true;
 }
 
 /* Returns the member that a command names, with the TTL and MAXPOLL that the command gives it, if any. */
 static struct local_member *member_of(struct node *n, struct topic_ref *t, const struct local_member_options *o)
 {
-    struct local_member *member = topic_is_key(n, t) ? local_member_of_stream(n, t, o->group, o->consumer) : local_member_get(n, t, o->group, o->consumer, o->shared);
+    struct local_member *member = topic_is_key(t) ? local_member_of_stream(n, t, o->group, o->consumer) : local_member_get(n, t, o->group, o->consumer, o->shared);
     member->ttl_ms = o->ttl_ms > 0 ? o->ttl_ms : member->ttl_ms;
     member->max_poll_ms = o->max_poll_ms > 0 ? o->max_poll_ms : member->max_poll_ms;
     return member;
@@ -619,7 +619,7 @@ static void handle_queue_leave(struct call *c)
         }
     }
     struct multi *m = multi_new(c, t, left, multi_reply_sum);
-    if (topic_is_key(n, t)) {
+    if (topic_is_key(t)) {
         m->sum = was_here;
     } else {
         struct request *r = multi_topic_op(m, TOPIC_OP_LEAVE);

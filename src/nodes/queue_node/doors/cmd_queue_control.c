@@ -33,8 +33,7 @@ bool call_has_partition(struct call *c, const struct topic_ref *t, uint32_t part
 
 struct topic_ref *control_topic(struct call *c, const char *feature)
 {
-    struct topic_ref *t =
-        arg_needs_version(c, feature, FEATURE_QUEUE_CONTROL) ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
+    struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
     if (t != NULL && t->config.stream) {
         if (may_refuse(c)) {
             call_error(c, "WRONGTYPE", "this is a stream, and %s needs a topic: use the stream commands", feature);
@@ -169,7 +168,7 @@ static void handle_queue_cancel(struct call *c)
 {
     if (c->argc == 3 || !slice_ieq(c->argv[2], "FORCE")) {
         control_messages(c, CONTROL_CANCEL, SLICE_NONE, 2);
-    } else if (arg_needs_version(c, "QUEUE.CANCEL with FORCE", FEATURE_JOBS)) {
+    } else {
         control_messages(c, CONTROL_FORCE_CANCEL, SLICE_NONE, 3);
     }
 }
@@ -213,9 +212,7 @@ static void redrive_or_discard(struct call *c, bool discards)
     }
     bool has_count = c->argc == ARG_VALUE + 1 && slice_ieq(c->argv[ARG_OPTION], "COUNT");
     if (c->argc > ARG_VALUE && slice_ieq(c->argv[ARG_OPTION], "ID")) {
-        if (!discards || arg_needs_version(c, "QUEUE.DISCARD with ID", FEATURE_DEAD_LETTER_ORDER)) {
-            control_messages(c, discards ? CONTROL_DISCARD : CONTROL_REDRIVE, request.group, ARG_VALUE);
-        }
+        control_messages(c, discards ? CONTROL_DISCARD : CONTROL_REDRIVE, request.group, ARG_VALUE);
     } else if (c->argc > ARG_OPTION && !has_count) {
         call_error(c, "ERR", "syntax error: %s %s", c->cmd->name, c->cmd->syntax);
     } else if (!has_count || arg_u32(c, c->argv[ARG_VALUE], "COUNT", 1, LETTERS_ALL, &request.count)) {
@@ -299,8 +296,7 @@ static void handle_queue_pause(struct call *c)
         call_error(c, "ERR", "syntax error: %s %s", c->cmd->name, c->cmd->syntax);
         return;
     }
-    bool valid = c->argc == ARG_OPTION || (arg_u64(c, c->argv[ARG_VALUE], "FOR", 1, DELAY_MS_MAX, &for_ms) &&
-                                           arg_needs_version(c, "QUEUE.PAUSE with FOR", FEATURE_TIMED_PAUSES));
+    bool valid = c->argc == ARG_OPTION || arg_u64(c, c->argv[ARG_VALUE], "FOR", 1, DELAY_MS_MAX, &for_ms);
     struct multi *m = valid ? pause_or_resume(c, take_positions) : NULL;
     if (m == NULL) {
         return;
@@ -332,8 +328,7 @@ static const struct command ROWS[] = {
      "Deletes up to 10,000 delayed, waiting or dead messages for all consumer groups, and returns how many. It skips "
      "those in flight, unless FORCE is given. "
      "After an error, some may have been deleted.",
-     "topic [FORCE] id [id ...]", "0.8.0", FEATURE_QUEUE_CONTROL, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
-     .traits = TRAIT_CHECKS_VERSION},
+     "topic [FORCE] id [id ...]", "0.8.0", FEATURE_QUEUE_CONTROL, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PROMOTE", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_promote, "queue",
      "Makes up to 10,000 delayed or retrying messages ready now, and returns how many. "
      "After an error, some may have been promoted.",
@@ -351,7 +346,7 @@ static const struct command ROWS[] = {
      "Deletes dead letters of a consumer group, and returns how many: all, those that QUEUE.DLQ lists with the same "
      "COUNT, or those with the given IDs. After an error, some may have been deleted.",
      "topic GROUP group [COUNT count | ID id [id ...]]", "0.8.0", FEATURE_QUEUE_CONTROL,
-     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .traits = TRAIT_CHECKS_VERSION},
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.LIMIT", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_limit, "queue",
      "Limits a consumer group's messages in flight, and its rate of deliveries. An omitted limit is kept, and 0 "
      "removes one. "
@@ -359,14 +354,13 @@ static const struct command ROWS[] = {
      "needs SPLIT; "
      "after an error, only some of them may have the new limits.",
      "topic GROUP group [CONCURRENCY count] [RATE count milliseconds [BURST count]] [SPLIT]", "0.9.0", FEATURE_JOBS,
-     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .traits = TRAIT_CHECKS_VERSION},
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PAUSE", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_pause, "queue",
      "Stops deliveries to a consumer group until QUEUE.RESUME, or FOR a time. FOR never shortens an earlier pause. "
      "Messages in flight can still be acknowledged. After an error, some partitions may be paused.",
-     "topic GROUP group [FOR milliseconds]", "0.8.0", FEATURE_QUEUE_CONTROL, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
-     .traits = TRAIT_CHECKS_VERSION},
+     "topic GROUP group [FOR milliseconds]", "0.8.0", FEATURE_QUEUE_CONTROL, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.RESUME", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_resume, "queue",
      "Resumes deliveries to a paused consumer group.", "topic GROUP group", "0.8.0", FEATURE_QUEUE_CONTROL,
-     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .traits = TRAIT_CHECKS_VERSION},
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_queue_control_rows = COMMAND_TABLE(ROWS);

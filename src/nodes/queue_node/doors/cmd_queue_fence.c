@@ -30,8 +30,7 @@ static void handle_queue_resetfence(struct call *c)
 {
     struct queue_reset_fence op = {.resource = c->argv[2]};
     if (!arg_name(c, op.resource, "the resource", LIMIT_KEY_BYTES) ||
-        !arg_u64(c, c->argv[3], "the token", 0, UINT64_MAX, &op.token) ||
-        !arg_needs_version(c, "QUEUE.RESETFENCE", FEATURE_RESET_FENCE)) {
+        !arg_u64(c, c->argv[3], "the token", 0, UINT64_MAX, &op.token)) {
         return;
     }
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);

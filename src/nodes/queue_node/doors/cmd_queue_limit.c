@@ -64,8 +64,8 @@ static bool check_shares(struct call *c, const struct limit_change *change, bool
                                  : "raise BURST, whose default is only 100 ms' worth of the rate, to";
         call_error(c, "ERR",
                    "the topic is in %u Raft groups, which can each use only a share of a limit: create a topic with "
-                   "%sPARTITIONS 1 or with a {tag} in its name, or %s at least %u",
-                   shares, c->n->cluster_version >= FEATURE_PLACEMENT ? "COLOCATE, with " : "", advice, shares);
+                   "COLOCATE, with PARTITIONS 1 or with a {tag} in its name, or %s at least %u",
+                   shares, advice, shares);
     }
     return !needs_split && !is_too_low;
 }
@@ -113,7 +113,6 @@ void handle_queue_limit(struct call *c)
     bool splits = false;
     slice_t group;
     bool valid = arg_group(c, 2, &group) && parse_options(c, &change, &splits) &&
-                 arg_needs_version(c, c->cmd->name, FEATURE_JOBS) &&
                  call_topic(c, c->argv[1], WANT_OR_CREATE_SINGLE) != NULL;
     struct topic_ref *t = valid ? control_topic(c, c->cmd->name) : NULL;
     for (uint32_t g = 0; t != NULL && g < c->n->opt.groups; g++) {

@@ -78,7 +78,7 @@ static void handle_queue_list(struct call *c)
     m->want = c->conn->db;
     m->args[0] = c->argc == 2;
     ask_list(m, 0);
-    for (uint32_t i = 0; i < of.count && c->argc == 1 && cluster_uses_engine(c->n); i++) {
+    for (uint32_t i = 0; i < of.count && c->argc == 1; i++) {
         ask_streams(m, of.first + i, 0);
     }
     multi_begin(m);
@@ -87,10 +87,7 @@ static void handle_queue_list(struct call *c)
 /* One question to each group that has partitions of the topic. */
 static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
 {
-    struct queue_query q = {.kind = QQ_INFO, .topic = t->id, .name = group, .by_id = m->n->cluster_version >= FEATURE_QUEUE_CONTROL};
-    q.with_limits = m->n->cluster_version >= FEATURE_JOBS;
-    q.with_details = m->n->cluster_version >= FEATURE_RETRY_ORDER;
-    m->want = q.with_details ? READINESS_AND_DETAIL_FIELDS : q.with_limits ? READINESS_AND_LIMIT_FIELDS : q.by_id ? READINESS_FIELDS : 0;
+    struct queue_query q = {.kind = QQ_INFO, .topic = t->id, .name = group, .by_id = true};
     m->missing_ok = true;
     for (uint32_t g = 0; g < m->n->opt.groups; g++) {
         if (topic_has_group(t, g)) {
@@ -99,9 +96,9 @@ static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
     }
 }
 
-static void put_group_in_info(struct buf *b, const struct group_info *g, uint32_t more_fields)
+static void put_group_in_info(struct buf *b, const struct group_info *g)
 {
-    resp_map(b, 14 + more_fields);
+    resp_map(b, 14 + READINESS_FIELDS);
     resp_field_bulk(b, "group", g->name);
     resp_field_bulk(b, "consumer", g->owner);
     resp_field_u64(b, "generation", g->generation);
@@ -136,15 +133,15 @@ static void take_info(struct multi *m, uint32_t part, slice_t reply)
         resp_field_u64(&m->out, "published", p.info.published);
         resp_field_u64(&m->out, "expired", p.info.expired);
         resp_bulk_str(&m->out, "groups");
-        readiness_read(m, &r);
+        readiness_read(&r);
         uint32_t groups = reader_u32(&r);
         resp_array(&m->out, groups);
         m->sum += p.info.end - p.info.start - p.info.deleted;
         m->stale += p.info.bytes;
         struct group_info g = {0};
         for (uint32_t k = 0; k < groups && position_row_get(&r, &g); k++) {
-            put_group_in_info(&m->out, &g, m->want);
-            readiness_put(m, &m->out, readiness_read(m, &r));
+            put_group_in_info(&m->out, &g);
+            readiness_put(&m->out, readiness_read(&r));
         }
         multi_row_end(m);
     }
@@ -178,13 +175,13 @@ static void add_lag_row(struct multi *m, uint32_t partition, const struct group_
 {
     m->args[0] += g->lag;
     multi_row_begin(m, partition);
-    resp_map(&m->out, 5 + m->want);
+    resp_map(&m->out, 5 + READINESS_FIELDS);
     resp_field_u64(&m->out, "partition", partition);
     resp_field_u64(&m->out, "lag", g->lag);
     resp_field_u64(&m->out, "in_flight", g->pending);
     resp_field_u64(&m->out, "oldest_ms", g->oldest_ms);
     resp_field_bulk(&m->out, "consumer", g->owner);
-    readiness_put(m, &m->out, readiness);
+    readiness_put(&m->out, readiness);
     multi_row_end(m);
 }
 
@@ -197,7 +194,7 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
     for (uint32_t i = 0; i < n && partition_row_get(&r, &p); i++) {
         struct group_info g = {0};
         bool found = false;
-        struct queue_readiness unread = readiness_read(m, &r);
+        struct queue_readiness unread = readiness_read(&r);
         for (uint32_t k = reader_u32(&r); k > 0 && position_row_get(&r, &g); k--) {
             found = true;
             m->args[6]++;
@@ -205,7 +202,7 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
             m->args[2] += g.available + g.waiting;
             m->args[3] += g.dead;
             m->sum = g.oldest_ms > m->sum ? g.oldest_ms : m->sum;
-            add_lag_row(m, p.number, &g, readiness_read(m, &r));
+            add_lag_row(m, p.number, &g, readiness_read(&r));
         }
         if (!found) { /* nobody has consumed there yet: all of it is to come */
             add_lag_row(m, p.number, &(struct group_info){.lag = p.info.end - p.info.start - p.info.deleted, .owner = SLICE_LIT("")}, unread);
@@ -215,7 +212,7 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
 
 static void end_lag(struct multi *m, struct buf *b)
 {
-    resp_map(b, 6 + m->want);
+    resp_map(b, 6 + READINESS_FIELDS);
     resp_field_u64(b, "lag", m->args[0]);
     resp_field_u64(b, "in_flight", m->args[1]);
     resp_field_u64(b, "waiting", m->args[2]);
@@ -247,17 +244,9 @@ static struct reader group_modes(struct reader rows, uint32_t n)
     return rows;
 }
 
-/* During a rolling upgrade, every node gives the reply of the older release. */
-static bool shows_mode(const struct multi *m)
-{
-    return m->n->cluster_version >= FEATURE_SHARED_GROUPS;
-}
-
 static void put_mode(struct buf *b, const struct multi *m, bool shared)
 {
-    if (shows_mode(m)) {
-        resp_field_bulk(b, "mode", shared || m->topic->config.stream ? SLICE_LIT("shared") : SLICE_LIT("assigned"));
-    }
+    resp_field_str(b, "mode", shared || m->topic->config.stream ? "shared" : "assigned");
 }
 
 static void take_groups(struct multi *m, uint32_t part, slice_t reply)
@@ -272,7 +261,7 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
     struct reader modes = group_modes(r, n);
     struct topic_group_info g = {0};
     for (uint32_t i = 0; i < n && group_row_get(&r, &g); i++) {
-        resp_map(&m->out, 4 + shows_mode(m));
+        resp_map(&m->out, 5);
         resp_field_bulk(&m->out, "group", g.name);
         resp_field_u64(&m->out, "generation", g.generation);
         resp_field_u64(&m->out, "members", g.members);
@@ -363,7 +352,7 @@ static void end_group(struct multi *m, struct buf *b)
         topic_code_error(b, TOPIC_NO_GROUP, topic_name(m->topic));
         return;
     }
-    resp_map(b, 11 + shows_mode(m) + m->want);
+    resp_map(b, 12 + READINESS_FIELDS);
     resp_field_bulk(b, "group", buf_slice(&m->name));
     resp_field_bulk(b, "topic", topic_name(m->topic));
     resp_field_u64(b, "generation", m->args[4]);

@@ -88,7 +88,7 @@ static void add_sum(struct multi *m, uint32_t part, slice_t reply)
 
 static void handle_queue_purge(struct call *c)
 {
-    struct topic_ref *t = arg_needs_version(c, "QUEUE.PURGE", FEATURE_ENGINE) ? call_topic(c, c->argv[1], WANT_FRESH) : NULL;
+    struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);
     if (t == NULL) {
         return;
     }
@@ -150,7 +150,7 @@ static void sought(struct multi *m, uint32_t partition, slice_t reply)
     }
     if (code == QUEUE_DONE && reader_left(&r) > 0) {
         buf_put_u32(&m->side, partition);
-    } else if (code == QUEUE_LIMIT && m->out.len == 0 && m->n->cluster_version >= FEATURE_TENANTS) {
+    } else if (code == QUEUE_LIMIT && m->out.len == 0) {
         topic_limit_error(m->n, &m->out, slice_of(reply.ptr + 1, reply.len - 1), m->topic);
     }
     if (m->out.len > 0) {
@@ -322,7 +322,7 @@ static void handle_queue_forget(struct call *c)
     }
     struct multi *m = multi_new(c, t, forgotten, end_forget);
     buf_append_slice(&m->name, group);
-    if (topic_is_key(c->n, t)) {
+    if (topic_is_key(t)) {
         forgotten(m, FORGET_IN_GROUP_0, slice_of(&(uint8_t){TOPIC_NO_GROUP}, 1));
     } else {
         struct request *r = multi_topic_op(m, TOPIC_OP_FORGET);

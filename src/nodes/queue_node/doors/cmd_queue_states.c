@@ -26,20 +26,12 @@ static bool begin_field(struct buf *b, const char *name, bool has_value)
     return has_value;
 }
 
-/* Whether a call's queries have with_details is decided once, because the cluster version may rise meanwhile. */
-enum { ARG_DETAILS };
-
-static bool read_state(const struct multi *m, struct reader *r, struct state_row *row)
-{
-    return state_row_get(r, row) && (!m->args[ARG_DETAILS] || running_row_get(r, row));
-}
-
 static void put_state(struct multi *m, slice_t topic, uint32_t partition, const struct state_row *row)
 {
     struct buf *b = &m->out;
-    enum { FIELDS = 7 };
+    enum { FIELDS = 8 };
     enum job_state state = row->state < JOB_UNKNOWN ? row->state : JOB_UNKNOWN;
-    resp_map(b, FIELDS + (m->args[ARG_DETAILS] != 0));
+    resp_map(b, FIELDS);
     resp_bulk_str(b, "id");
     put_message_id(b, topic, partition, row->offset);
     resp_field_str(b, "state", STATE_NAMES[state]);
@@ -56,7 +48,7 @@ static void put_state(struct multi *m, slice_t topic, uint32_t partition, const 
     if (begin_field(b, "died", state == JOB_DEAD)) {
         resp_u64(b, row->ms);
     }
-    if (m->args[ARG_DETAILS] && begin_field(b, "running_ms", state == JOB_IN_FLIGHT)) {
+    if (begin_field(b, "running_ms", state == JOB_IN_FLIGHT)) {
         resp_u64(b, row->running_ms);
     }
 }
@@ -71,7 +63,7 @@ static void take_states(struct multi *m, uint32_t raft_group, slice_t reply)
     struct state_row row;
     reply_head_get(&r);
     for (uint32_t i = 0; i < m->want; i++) {
-        if (messages[i].raft_group == raft_group && read_state(m, &r, &row)) {
+        if (messages[i].raft_group == raft_group && state_row_get(&r, &row)) {
             multi_row_begin(m, i);
             put_state(m, topic_name(m->topic), messages[i].partition, &row);
             multi_row_end(m);
@@ -93,7 +85,6 @@ static void handle_queue_state(struct call *c)
     m->free_state = free;
     m->want = c->argc - first;
     q.topic = t->id;
-    m->args[ARG_DETAILS] = q.with_details = c->n->cluster_version >= FEATURE_RETRY_ORDER;
     for (uint32_t g = 0; g < c->n->opt.groups; g++) {
         struct buf list = {0};
         q.count = put_messages_of_raft_group(&list, messages, m->want, g);
@@ -118,7 +109,6 @@ static void scan_partition(struct multi *m)
 {
     struct scan_page *page = m->state;
     struct queue_query q = {.kind = QQ_SCAN,
-                            .with_details = m->args[ARG_DETAILS] != 0,
                             .topic = m->topic_id,
                             .name = buf_slice(&m->name),
                             .partition = page->next.partition,
@@ -136,7 +126,7 @@ static void take_scan(struct multi *m, uint32_t partition, slice_t reply)
     slice_t topic = page->hides_database ? database_name(topic_name(m->topic)) : topic_name(m->topic);
     struct reader r = reader_of(reply);
     struct state_row row;
-    for (uint32_t left = reply_head_get(&r).count; left > 0 && next->count > 0 && read_state(m, &r, &row); left--) {
+    for (uint32_t left = reply_head_get(&r).count; left > 0 && next->count > 0 && state_row_get(&r, &row); left--) {
         put_state(m, topic, partition, &row);
         m->rows++;
         next->count--;
@@ -220,7 +210,6 @@ static void handle_queue_scan(struct call *c)
     struct multi *m = multi_new(c, t, take_scan, reply_scan);
     m->state = page;
     m->free_state = free;
-    m->args[ARG_DETAILS] = c->n->cluster_version >= FEATURE_RETRY_ORDER;
     buf_append_slice(&m->name, group);
     scan_partition(m);
     multi_begin(m);

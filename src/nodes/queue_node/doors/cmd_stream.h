@@ -1,12 +1,9 @@
-/* What the handlers of XREAD and XREADGROUP share with each other. */
+/* What the handlers of XREAD and XREADGROUP share. */
 #ifndef SYN_NODES_DOORS_CMD_STREAM_H
 #define SYN_NODES_DOORS_CMD_STREAM_H
 
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/machine/reply_rows.h"
-
-/* Commands of one kind may be on their way together, since none sees what another does; but for STREAM_ONE. */
-enum stream_kind { STREAM_ONE, STREAM_ADDS, STREAM_SETTLES, STREAM_READS };
 
 /* XREAD and XREADGROUP read so many streams at a time, which bounds the size of the replies that are in flight. */
 enum { STREAMS_IN_FLIGHT = 64 };
@@ -16,10 +13,6 @@ enum { STREAMS_IN_FLIGHT = 64 };
 uint32_t stream_read_budget(const struct node *n);
 /* Returns the memory that the command's requests for its streams take. */
 uint64_t stream_read_memory(const struct read_options *o);
-/* A pipeline is carried out in its order. False: the command is put off until what its connection sent before is answered. */
-bool stream_in_turn(struct call *c, enum stream_kind kind);
-/* The stream of a command; NULL: put off, answered, or (c->missing) there is none. */
-struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want);
 
 /* cmd_stream_route.c: passes XREAD, or XREADGROUP if `grouped` is true, to the engine, or makes it wait for its turn in
  * the pipeline. Returns false if neither was done, and the handler must continue. */

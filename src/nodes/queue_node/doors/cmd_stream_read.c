@@ -11,6 +11,9 @@
 
 enum { REQUEST_BYTES = 1024, NAME_COPIES = 4 };
 
+/* Several XREADs of a connection may be in progress together, because none of them changes anything. */
+enum stream_kind { STREAM_ONE, STREAM_READS };
+
 static uint64_t free_client_memory(const struct node *n)
 {
     uint64_t bound = n->opt.client_memory_bytes, used = client_memory_used(n);
@@ -30,10 +33,6 @@ uint64_t stream_read_memory(const struct read_options *o)
 
 static bool streams_fit(struct call *c, const struct read_options *o)
 {
-    if (o->n_keys > doors_limits(c->n)->read_streams) {
-        call_error(c, "LIMIT", "%s takes at most %u streams", c->cmd->name, doors_limits(c->n)->read_streams);
-        return false;
-    }
     if (c->deferred == NULL && stream_read_memory(o) > free_client_memory(c->n)) {
         call_error(c, "LIMIT", "CLIENT_MEMORY has no room to read %u streams at once: nothing was done, read fewer", o->n_keys);
         return false;
@@ -41,11 +40,9 @@ static bool streams_fit(struct call *c, const struct read_options *o)
     return true;
 }
 
-bool stream_in_turn(struct call *c, enum stream_kind kind)
+/* Returns false if the command must wait until the earlier ones of its pipeline are answered. */
+static bool stream_in_turn(struct call *c, enum stream_kind kind)
 {
-    if (c->transaction != NULL) {
-        return true; /* it stands alone */
-    }
     struct conn *conn = c->conn;
     if (c->deferred != NULL || c->handed_back || conn->kind != DOOR_RESP) {
         return true;
@@ -59,9 +56,10 @@ bool stream_in_turn(struct call *c, enum stream_kind kind)
     return true;
 }
 
-struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want)
+/* Returns NULL if the call was deferred or answered, or if there is no such stream, which sets c->missing. */
+static struct topic_ref *call_stream(struct call *c, slice_t key)
 {
-    struct topic_ref *t = call_topic(c, key, want);
+    struct topic_ref *t = call_topic(c, key, WANT_IF_THERE);
     if (t != NULL && t->config.partitions != 1) {
         call_error(c, "WRONGTYPE", "Operation against a key holding the wrong kind of value: topic '%.*s' has %u partitions; Streams commands "
                    "take one (QUEUE.* takes any)", (int)(t->name_len < 64 ? t->name_len : 64), t->name, t->config.partitions);
@@ -80,7 +78,7 @@ static struct command_context context_of(const struct call *c)
  * wrong type before an invalid ID. */
 static void refuse_id(struct call *c, const struct read_options *o)
 {
-    bool one_group = c->n->doors->use_engine;
+    bool one_group = true;
     for (uint32_t i = 1; i < o->n_keys; i++) {
         one_group = one_group && node_stream_group(c->n, c->argv[o->keys_at + i]) == node_stream_group(c->n, c->argv[o->keys_at]);
     }
@@ -100,7 +98,7 @@ void handle_xread(struct call *c)
     if (!stream_in_turn(c, STREAM_READS) || !stream_read_options(&args, doors_limits(c->n), false, &o) || !streams_fit(c, &o)) {
         return;
     }
-    o.knows_last = c->n->cluster_version >= FEATURE_REDIS_7_4;
+    o.knows_last = true;
     if (o.block && c->deferred == NULL) {
         blocked_set_keys(c, &c->argv[o.keys_at], o.n_keys, false);
     }
@@ -137,7 +135,7 @@ void handle_xreadgroup(struct call *c)
     if (!stream_read_options(&args, doors_limits(c->n), true, &o)) {
         return;
     }
-    o.knows_last = c->n->cluster_version >= FEATURE_REDIS_7_4;
+    o.knows_last = true;
     if (o.block && c->deferred == NULL) {
         blocked_set_keys(c, &c->argv[o.keys_at], o.n_keys, true);
     }
@@ -159,7 +157,7 @@ void handle_xreadgroup(struct call *c)
         return;
     }
     slice_t key = c->argv[o.keys_at];
-    struct topic_ref *t = call_stream(c, key, WANT_IF_THERE);
+    struct topic_ref *t = call_stream(c, key);
     if (t == NULL) {
         if (c->missing) {
             call_error(c, "NOGROUP", "No such key '%.*s' or consumer group '%.*s' in XREADGROUP with GROUP option", (int)key.len,
@@ -172,11 +170,11 @@ void handle_xreadgroup(struct call *c)
     }
     struct consume_options co = {.count = o.count, .block = o.block, .block_ms = o.block_ms, .no_ack = o.no_ack, .view = VIEW_STREAM};
     /* Entries that do not fit into the reply cannot be given back with NOACK, so such a claim always bounds its size. */
-    if (c->n->cluster_version >= FEATURE_LONG_COMMANDS && (t->config.stream || o.no_ack)) {
+    if (t->config.stream || o.no_ack) {
         co.max_bytes = multi_read_share(c);
     }
     struct local_member *m = t->config.stream ? local_member_of_stream(c->n, t, o.group, o.consumer) : local_member_get(c->n, t, o.group, o.consumer, false);
-    if (!t->config.stream || c->n->cluster_version < FEATURE_REDIS_7_4) { /* No leader reports these claims. */
+    if (!t->config.stream) { /* No leader reports these claims. */
         blocked_confirm(c->n, c->conn->id, c->slot);
     }
     consume_begin(c, m, &co);

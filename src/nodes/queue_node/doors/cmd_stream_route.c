@@ -27,15 +27,11 @@ static bool suits_engine(struct call *c, bool grouped, struct read_options *o)
         only_new += is_new;
     }
     buf_clear(c->reply);
-    if (!suits || (!grouped && c->n->cluster_version >= FEATURE_STREAM_CURSORS)) {
+    if (!suits || !grouped) {
         return suits;
     }
-    /* By itself, a claim is cheaper in its handler, where only the leader reads the entries. So is a wait for which the
-     * engine returns no cursors. */
+    /* By itself, a claim is cheaper in its handler, where only the leader reads the entries. */
     bool pipelined = c->more_input || c->conn->first_slot < c->slot;
-    if (!grouped) {
-        return !o->block || (pipelined && only_new == 0);
-    }
     return only_new == 0 ? pipelined || o->n_keys == 1 : pipelined && only_new == o->n_keys;
 }
 
@@ -52,8 +48,7 @@ bool stream_read_route(struct call *c, bool grouped)
     if (is_valid && o.block) {
         call_may_block(c, BLOCKED_PLACING);
     }
-    bool uses_engine = is_valid && c->deferred == NULL && c->handed_back == NULL && c->n->doors->use_engine &&
-                       c->n->cluster_version >= FEATURE_STREAM_PIPELINES && suits_engine(c, grouped, &o);
+    bool uses_engine = is_valid && c->deferred == NULL && c->handed_back == NULL && suits_engine(c, grouped, &o);
     if (!call_take_turn(c, uses_engine)) {
         return true;
     }
@@ -248,8 +243,7 @@ static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
 {
     struct multi_read *x = (struct multi_read *)g;
     struct conn *conn = conn_find(n, g->conn);
-    /* Below cluster version 8, an empty list of pending entries also hides the error of another stream. */
-    if (x->has_entries || (x->found > 0 && (x->error.len == 0 || !n->doors->use_engine))) {
+    if (x->has_entries || (x->found > 0 && x->error.len == 0)) {
         put_all(n, x, reply);
     } else if (x->error.len > 0) {
         buf_append_slice(reply, buf_slice(&x->error));

@@ -25,7 +25,7 @@ struct selection {
     struct letter_request request; /* `from` advances with each batch */
     bool by_death;                 /* Otherwise letters are sorted only by partition and offset. */
     bool is_page;                  /* There is only one batch, which PAGE_BYTES limits. */
-    bool sends_ids;                /* Otherwise a Raft group is only told how many of its letters were selected. */
+    bool is_stream;                /* CONTROL ignores streams, so only the number of selected letters is sent. */
     uint64_t began_wall_ms;
 
     /* These fields describe the current batch. */
@@ -64,7 +64,7 @@ bool dead_letters_parse_cursor(struct call *c, slice_t cursor, struct letter_key
         return false;
     }
     *from = key_after(*from);
-    return from->died_ms == 0 || arg_needs_version(c, "this cursor", FEATURE_DEAD_LETTER_ORDER);
+    return true;
 }
 
 static void put_row(struct letter *letter, slice_t topic, const struct dead_info *dead, slice_t body)
@@ -175,15 +175,12 @@ static bool send_letters(struct multi *m, uint32_t raft_group)
     if (count == 0 && !seeks_group) {
         return false;
     }
-    if (discards && s->request.count == LETTERS_ALL) {
-        count = CONTROL_MESSAGES_MAX; /* Without IDs, newer letters could otherwise take the place of selected ones. */
-    }
-    bool is_control = discards || s->sends_ids;
+    bool is_control = !s->is_stream;
     struct request *r = multi_op(m, raft_group, is_control ? QUEUE_OP_CONTROL : QUEUE_OP_REDRIVE, raft_group);
     if (is_control) {
-        queue_put_control(&r->payload, &(struct queue_control){
-                                           m->topic_id, discards ? CONTROL_DISCARD : CONTROL_REDRIVE, s->request.group,
-                                           s->sends_ids ? 0 : count, s->sends_ids ? buf_slice(&ids) : SLICE_NONE});
+        queue_put_control(&r->payload,
+                          &(struct queue_control){m->topic_id, discards ? CONTROL_DISCARD : CONTROL_REDRIVE,
+                                                  s->request.group, 0, buf_slice(&ids)});
     } else {
         queue_put_redrive(&r->payload, &(struct queue_redrive){m->topic_id, s->request.group, count});
     }
@@ -219,9 +216,7 @@ static void send_from(struct multi *m, uint32_t raft_group)
         }
     }
     if (s->is_full && !s->is_page && m->sum < s->request.count) {
-        if (s->sends_ids || s->request.action == LETTERS_REDRIVE) {
-            s->request.from = key_after(s->last);
-        }
+        s->request.from = key_after(s->last);
         begin_batch(m, s->began_wall_ms); /* A redriven letter that has died again is not selected twice. */
     }
 }
@@ -267,7 +262,7 @@ static void take_letters(struct multi *m, uint32_t partition, slice_t reply)
     struct selection *s = m->state;
     if (add_letters(m, partition, reply)) {
         keep_lowest(s);
-        if (reply.len >= FILL_BYTES_MAX || m->n_partitions == 1 || m->n->cluster_version < FEATURE_LONG_COMMANDS) {
+        if (reply.len >= FILL_BYTES_MAX || m->n_partitions == 1) {
             read_partition(m, partition); /* Its leader may have cut the reply short, or before a long entry. */
         }
     }
@@ -326,11 +321,9 @@ void dead_letters_begin(struct call *c, struct topic_ref *t, const struct letter
     buf_append_slice(&m->name, request->group);
     s->request = *request;
     s->request.group = buf_slice(&m->name);
-    bool redrives = request->action == LETTERS_REDRIVE;
-    uint32_t version = t->config.stream ? CLUSTER_VERSION_FIRST : c->n->cluster_version; /* CONTROL ignores streams. */
-    s->sends_ids = version >= (redrives ? FEATURE_QUEUE_CONTROL : FEATURE_DEAD_LETTER_ORDER);
-    s->by_death = version >= FEATURE_DEAD_LETTER_ORDER && request->count != LETTERS_ALL;
-    s->is_page = !redrives && request->count <= LIMIT_CLAIM_MESSAGES;
+    s->is_stream = t->config.stream;
+    s->by_death = !s->is_stream && request->count != LETTERS_ALL;
+    s->is_page = request->action != LETTERS_REDRIVE && request->count <= LIMIT_CLAIM_MESSAGES;
     s->began_wall_ms = c->n->wall_ms;
     begin_batch(m, UINT64_MAX);
     multi_begin(m);

@@ -167,15 +167,14 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
 struct join {
     struct list link;
     bool renew;                /* of members that must be members already */
-    bool has_terms;
     uint64_t sent_ms;
     uint32_t n;
     struct local_member *members[];
 };
 
-static bool renews(const struct node *n, const struct local_member *m)
+static bool renews(const struct local_member *m)
 {
-    return m->joined && !m->force_join && n->cluster_version >= FEATURE_REDELIVERY;
+    return m->joined && !m->force_join;
 }
 
 /* It was no member any more when it was renewed. Who was heard of within its TTL has left, by another node; else it was given up, and comes back. */
@@ -283,10 +282,10 @@ static void join_done(struct node *n, struct request *r, struct reply a)
     uint8_t all = reader_u8(&rd);
     bool ok = a.kind == REPLY_RESULT && all == TOPIC_DONE && reader_u32(&rd) == j->n;
     slice_t error = a.kind == REPLY_RESULT ? SLICE_NONE : a.bytes;
-    size_t tail = j->has_terms ? sizeof(uint64_t) + j->n : 0;
+    size_t tail = sizeof(uint64_t) + j->n;
     ok = ok && reader_left(&rd) >= tail;
     struct reader states = reader_of(ok ? slice_of(a.bytes.ptr + a.bytes.len - tail, tail) : SLICE_NONE);
-    uint64_t as_of = reader_u64(&states); /* Without terms this is 0, and each state is SUBSCRIPTION_UNRECORDED. */
+    uint64_t as_of = reader_u64(&states);
     list_remove(&j->link);
     for (uint32_t i = 0; i < j->n; i++) {
         struct local_member *m = j->members[i];
@@ -326,8 +325,7 @@ static void join_send(struct node *n, struct join *j)
         topic_put_join_item(&r->payload, &(struct topic_join){.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m),
                                                               .ttl_ms = m->ttl_ms, .node = n->opt.self});
     }
-    j->has_terms = n->cluster_version >= FEATURE_SHARED_GROUPS;
-    for (uint32_t i = 0; j->has_terms && i < j->n; i++) {
+    for (uint32_t i = 0; i < j->n; i++) {
         const struct subscription *s = &j->members[i]->subscription;
         topic_put_join_terms(&r->payload, &(struct topic_join_terms){j->members[i]->shared, s->is_confirmed ? s->as_of : j->members[i]->has_positions ? SUBSCRIBED_BY_SEEK : 0});
     }
@@ -342,7 +340,7 @@ void local_member_join(struct node *n, struct local_member *m)
     }
     struct join *j = xmalloc(sizeof *j + sizeof j->members[0]);
     j->n = 1;
-    j->renew = renews(n, m);
+    j->renew = renews(m);
     j->members[0] = m;
     join_send(n, j);
 }
@@ -404,9 +402,9 @@ void local_members_timers(struct node *n)
         if (j == NULL) {
             j = xmalloc(sizeof *j + JOIN_ITEMS_MAX * sizeof j->members[0]);
             j->n = 0;
-            j->renew = renews(n, m);
+            j->renew = renews(m);
         }
-        if (j->renew != renews(n, m)) {
+        if (j->renew != renews(m)) {
             next = n->now_ms; /* in the next turn */
             continue;
         }

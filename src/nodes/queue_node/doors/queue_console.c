@@ -182,6 +182,7 @@ static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
     struct buf *b = s->b;
     put_name(b, "{\"topic\":", t->name);
     buf_append_str(b, sum.is_stream ? ",\"stream\":true" : "");
+    /* Only the console of release 0.10.0 reads ready_reports. */
     buf_printf(b, ",\"held\":%llu,\"held_reports\":%d,\"ready_reports\":1", (unsigned long long)sum.held, sum.is_exact);
     buf_printf(b, ",\"messages\":%llu,\"reports\":1,\"partitions\":[", (unsigned long long)sum.messages);
     for (uint32_t i = 0; sum.in_budget && i < s->n->opt.groups; i++) {

@@ -183,8 +183,8 @@ static void consume_due(struct node *n, struct consume *x)
         consume_topic_gone(n, x);
     } else if (x->state == CONSUME_RETRY) {
         consume_start(n, x);
-    } else if (x->state == CONSUME_WAITING) {
-        (ends ? waiting_end : waiting_on_timer)(n, x);
+    } else if (x->state == CONSUME_WAITING && ends) {
+        waiting_end(n, x);
     } else {
         consume_send_next(n, x);
     }

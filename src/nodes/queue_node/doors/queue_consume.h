@@ -62,8 +62,6 @@ uint32_t member_groups(const struct local_member *m); /* the number of groups th
 /* Builds a claim with CLAIM_ `flags` for the member's partitions in `group`. The caller submits it. */
 struct request *claim_request(struct node *n, const struct local_member *m, const struct consume_options *o, uint32_t group, uint8_t flags,
                               request_done_fn done);
-/* Returns the k-th Raft group of the member's partitions, counting round-robin. */
-uint32_t member_group(const struct local_member *m, uint32_t k);
 void consume_start(struct node *n, struct consume *x);    /* asks the groups of its member's partitions, from the first */
 /* Replaces the command's claim, if it has one, by a claim at `group`. */
 void consume_claim_at(struct node *n, struct consume *x, uint32_t group, bool waits);

@@ -82,7 +82,8 @@ uint32_t member_groups(const struct local_member *m)
     return n;
 }
 
-uint32_t member_group(const struct local_member *m, uint32_t k)
+/* Returns the k-th Raft group of the member's partitions, counting round-robin. */
+static uint32_t member_group(const struct local_member *m, uint32_t k)
 {
     uint32_t groups = member_groups(m), i = 0;
     syn_assert(groups > 0);
@@ -105,8 +106,8 @@ struct request *claim_request(struct node *n, const struct local_member *m, cons
     struct buf parts = {0};
     struct queue_claim c = {.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m), .count = o->count,
                             .visibility_ms = o->visibility_ms, .rotate = m->shared || member_groups(m) > 1 ? (uint32_t)hash_u64(r->seq) >> 1 : m->rotate, .no_ack = o->no_ack && m->topic->config.stream, .shared = m->shared, .max_bytes = o->max_bytes};
-    c.keeps_consumer = o->view == VIEW_STREAM && m->topic->config.stream && n->cluster_version >= FEATURE_REDIS_7_4;
-    c.shared |= (flags & CLAIM_OFFERS) != 0; /* Otherwise the leader reports only messages with a priority. */
+    c.keeps_consumer = o->view == VIEW_STREAM && m->topic->config.stream;
+    c.shared |= (flags & CLAIM_WATCHES) != 0; /* Otherwise a leader of release 0.10.0 reports only messages with a priority. */
     for (uint32_t i = 0; i < m->n_parts; i++) {
         if (m->parts[i].group == group) {
             buf_put_u32(&parts, m->parts[i].partition);
@@ -139,7 +140,6 @@ static void send_claim(struct node *n, struct consume *x)
     x->claim = r->seq;
     x->abandon_ms = 0;
     x->next.is_due = false;
-    waiting_claim_sent(n, x);
     request_submit(n, r);
 }
 

@@ -22,7 +22,6 @@ static void fini(struct parked_call *p)
 {
     struct deferred_call *k = (struct deferred_call *)p;
     k->n->pending_work -= k->work;
-    buf_fini(&k->absent);
 }
 
 struct deferred_call *deferred_call_new(const struct call *c)
@@ -36,7 +35,6 @@ struct deferred_call *deferred_call_new(const struct call *c)
         k->row_is_new = c->deferred->row_is_new;
         k->topic_gone = c->deferred->topic_gone;
         k->since_ms = c->deferred->since_ms;
-        buf_append_slice(&k->absent, buf_slice(&c->deferred->absent));
     }
     return k;
 }
@@ -51,14 +49,12 @@ void deferred_call_free(struct deferred_call *k)
 void deferred_call_restart(struct node *n, struct deferred_call *take_k)
 {
     take_k->since_ms = n->now_ms;
-    buf_clear(&take_k->absent);
     parked_call_run(n, &take_k->call);
 }
 
 void deferred_call_retry_later(struct node *n, struct deferred_call *take_k)
 {
     take_k->since_ms = n->now_ms;
-    buf_clear(&take_k->absent);
     take_k->at_ms = n->now_ms + RETRY_TOPIC_MS;
     list_push_back(&queue_doors(n)->put_off, &take_k->call.link);
     doors_wake(n, take_k->at_ms);

@@ -58,9 +58,9 @@ static inline struct queue_doors *queue_doors(const struct node *n) { return n->
 
 /* ... and of a connection. */
 struct queue_conn {
-    struct buf txn_topics;       /* struct topic_ref *, held: what its transaction or XREAD has asked for, until it has all */
+    struct buf txn_topics;       /* struct topic_ref *, held: what its transaction has asked for, until it has all */
     struct write_queue *writes[2]; /* its publishes and its settlements, or NULL */
-    uint8_t stream_kind;     /* of its newest command on streams (cmd_stream.h) ... */
+    uint8_t stream_kind;     /* of its newest command on streams (cmd_stream_read.c) ... */
     uint64_t stream_end;     /* ... and the slot behind it */
 };
 static inline struct queue_conn *queue_conn(const struct conn *c) { return c->priv[SERVICE_QUEUE]; }
@@ -79,7 +79,7 @@ struct topic_ref {
     bool asked_single;          /* That request was WANT_OR_CREATE_SINGLE. */
     bool was_created;           /* The directory created the topic for that request. */
     bool only_stream;           /* The row is for stream commands alone (topics_exclude_streams). */
-    bool no_stream, is_string;  /* what the group of the name has answered to that question */
+    bool is_string;             /* The Raft group of the name has answered that a string has it. */
     bool is_collection;        /* A list, set, hash or sorted set has the name, which matters only to stream commands. */
     struct topic_config config;
     uint32_t *groups;           /* owned; config.partitions of them */
@@ -119,24 +119,19 @@ enum topic_want {
     WANT_IF_THERE,         /* missing: c->missing is set, no error */
     WANT_OR_CREATE,
     WANT_OR_CREATE_SINGLE, /* A new topic gets one partition. */
-    WANT_OR_CREATE_STREAM
 };
 /* The row of a topic. NULL: the call was put off until it is known (c->later), or answered with an error. */
 struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want);
 /* Checks the length of a topic's name. The stream of a key may have a longer one than QUEUE.CREATE accepts. */
 bool arg_topic(struct call *c, slice_t name, enum topic_want want);
-/* Returns true if call_topic(WANT_IF_THERE) would have to wait for this name. Its row has then been requested, and the
- * result is kept until topics_release_txn. */
-bool call_topic_prefetch(struct call *c, slice_t name);
 /* Returns true if streams are on the cache's nodes and topics are not. Their names are then independent. */
 static inline bool topics_exclude_streams(const struct node *n) { return n->layout.messages_apart && !n->layout.streams_apart; }
-struct topic_ref *call_topic_named(const struct call *c, slice_t name); /* Like topic_named(), but also for stream commands. */
 bool call_names_queue(const struct call *c, slice_t name); /* Returns true if this node has seen the name as a topic of QUEUE.CREATE. */
 struct topic_ref *topic_named(struct node *n, slice_t name);   /* asked for or not; until this call ends, unless it is held */
 void topic_hold(struct topic_ref *t);
 void topic_release(struct queue_doors *d, struct topic_ref *t);        /* may free it */
 /* Returns true for a stream that belongs to a key. Its own group answers for it instead of the directory. */
-bool topic_is_key(const struct node *n, const struct topic_ref *t);
+static inline bool topic_is_key(const struct topic_ref *t) { return t->state == TOPIC_KNOWN && t->config.stream; }
 uint32_t topic_owner_group(const struct node *n, const struct topic_ref *t); /* that group, or the directory's */
 bool topic_has_group(const struct topic_ref *t, uint32_t group);
 void topics_release_txn(struct node *n, struct conn *c);                   /* a transaction of c needs no further row: lets go what it has asked for */
@@ -145,12 +140,11 @@ bool groups_need_notify(const struct node *n);
 void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group); /* OPEN for a group of its */
 struct topic_ref *topic_by_id(struct node *n, uint64_t id);
 void topic_ask(struct node *n, struct topic_ref *t, enum topic_want want); /* Requests its row, unless that is under way. */
-void topic_send_create(struct node *n, struct topic_ref *t, bool stream); /* of one that is TOPIC_ASKED, with the default options */
 void topic_invalidate(struct topic_ref *t, uint64_t id);          /* a group did not know it by this id: who needs the row next asks for it */
 void topic_refresh(struct node *n, struct topic_ref *t);     /* a group did not know it: asks for its row beside what goes on */
 /* Takes group 0's answer about its row. False: there is no such topic. */
 bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result);
-struct topic_config topic_defaults(const struct node *n, bool stream);
+struct topic_config topic_defaults(const struct node *n);
 uint32_t topic_partition_of(struct node *n, struct topic_ref *t, const slice_t *key, slice_t dedup);
 void queue_topics_fini(struct queue_doors *d);
 /* An error word for a topic_code or queue_code that is not DONE. */
@@ -170,7 +164,6 @@ struct deferred_call {
     uint64_t work;             /* its share of node.pending_work while it waits for its topic */
     uint64_t at_ms;
     uint64_t since_ms;         /* what group 0 said of topics from then on is an answer to it */
-    struct buf absent;         /* a byte for each stream of an XREAD, 1 if it was not there, since then: nobody else remembers that while it asks for the others */
     bool row_is_new;           /* since a group did not know its topic, group 0 was asked for it */
     bool resumes;              /* nothing is run: its connection is read again, whose last command was not consumed */
     bool topic_gone;           /* its topic was deleted while it waited there */
@@ -184,11 +177,10 @@ void call_defer(struct call *c, struct topic_ref *t);        /* runs it when the
 void put_off_timers(struct node *n);
 
 /* queue_publish.c */
-enum publish_view { VIEW_MESSAGE_ID, VIEW_STREAM_ID, VIEW_STREAM_ID_IF_THERE /* XADD NOMKSTREAM */ };
 /* n messages of one command, answered as an array; gather_go when all are added. */
 struct gather *publish_array_new(struct call *c, uint32_t n);
 /* Adds one message to its connection's queue; its reply goes to place `at` of all (NULL: it is the reply). */
-void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, enum publish_view view, struct gather *all, uint32_t at);
+void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, struct gather *all, uint32_t at);
 /* Returns false, with an error in c->reply, if a copy of the headers for each message would take too much memory. */
 bool publish_headers_fit(struct call *c, const slice_t *names_values, uint32_t n_headers, uint64_t messages);
 /* Implements command.expansion for QUEUE.PUBLISHBATCH. */
@@ -280,8 +272,8 @@ uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
 
 /* queue_subscription.c */
-/* Takes what the directory's entry `as_of` says about the member's consumer group, and subscribes if that is needed. `as_of`
- * is 0 before FEATURE_SHARED_GROUPS. The attempt may end during the call. */
+/* Takes what the directory's entry `as_of` says about the member's consumer group, and subscribes if that is needed.
+ * The attempt may end during the call. */
 void subscription_update(struct node *n, struct local_member *m, enum subscription_state state, uint64_t as_of);
 /* Ends the unanswered requests and forgets all results, so that the next update starts again. */
 void subscription_reset(struct node *n, struct local_member *m);
@@ -307,7 +299,6 @@ struct multi {
     struct gather g;
     struct node *n;
     struct topic_ref *topic;     /* held */
-    struct buf others;           /* struct topic_ref *, held as well */
     /* Another topic can take over the name, and with it `topic`, between two requests. Requests therefore use these copies. */
     uint64_t topic_id;
     uint32_t n_partitions, *raft_groups; /* The array is owned, and has the Raft group of each partition. */
@@ -332,7 +323,6 @@ struct multi {
     uint64_t parts_asked[LIMIT_PARTITIONS / 64];
 };
 /* What is appended to `out` from begin to end is one row; answers come in any order, rows are put in the order of keys. */
-void multi_hold(struct multi *m, struct topic_ref *t); /* a topic beside the one it began with */
 void multi_row_begin(struct multi *m, uint64_t key);
 void multi_row_end(struct multi *m);
 void multi_put_rows(struct multi *m, struct buf *reply);     /* an array of them */

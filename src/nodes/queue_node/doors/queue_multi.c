@@ -6,27 +6,15 @@
 
 #include "utils/array.h"
 
-void multi_hold(struct multi *m, struct topic_ref *t)
-{
-    topic_hold(t);
-    buf_append(&m->others, &t, sizeof t);
-}
-
 static void multi_fini(struct gather *g)
 {
     struct multi *m = (struct multi *)g;
     if (m->topic != NULL) {
         topic_release(queue_doors(m->n), m->topic);
     }
-    for (size_t at = 0; at < m->others.len; at += sizeof(struct topic_ref *)) {
-        struct topic_ref *t;
-        memcpy(&t, m->others.ptr + at, sizeof t);
-        topic_release(queue_doors(m->n), t);
-    }
     if (m->state != NULL) {
         m->free_state(m->state);
     }
-    buf_fini(&m->others);
     deferred_call_free(m->deferred);
     buf_fini(&m->out);
     buf_fini(&m->side);
@@ -142,10 +130,11 @@ static void multi_refused(struct node *n, struct gather *g, uint32_t part, slice
 
 static void multi_take(struct node *n, struct gather *g, uint32_t part, slice_t result)
 {
+    (void)n;
     struct multi *m = (struct multi *)g;
     if (m->topic != NULL && !m->keep_errors && !m->sees_missing && result.ptr[0] == QUEUE_NO_TOPIC) { /* or TOPIC_UNKNOWN */
         static const uint8_t empty[9] = {QUEUE_DONE}; /* no rows, none of them */
-        bool key = m->topic->config.stream && n->cluster_version >= FEATURE_STREAM_KEYS; /* it may have had another name, or have gone for one that has its name now */
+        bool key = m->topic->config.stream; /* it may have had another name, or have gone for one that has its name now */
         multi_no_topic(m, m->missing_ok && !key);
         if (m->missing_ok) {
             m->part(m, part, slice_of(empty, sizeof empty));

@@ -62,7 +62,7 @@ static struct offers *offers_new(struct node *n, const struct local_member *m)
 
 struct offers *offers_of(struct node *n, struct local_member *m)
 {
-    if (m->offers != NULL || n->cluster_version < FEATURE_SHARED_GROUPS || (!m->shared && member_groups(m) < 2)) {
+    if (m->offers != NULL || (!m->shared && member_groups(m) < 2)) {
         return m->offers;
     }
     struct map *shared = &queue_doors(n)->shared_offers;
@@ -235,7 +235,7 @@ static void send_watch(struct node *n, struct offer *offer, bool probes)
     watch_abandon(n, &offer->watch);
     unsigned level = probes ? OFFER_LEVEL_UNKNOWN : offer->known.level;
     const struct consume_options options = {.count = offer->known.messages > 0 ? offer->known.messages : 1};
-    uint8_t flags = (uint8_t)(CLAIM_WAITS | CLAIM_WATCHES | CLAIM_OFFERS | level << CLAIM_LEVEL_SHIFT);
+    uint8_t flags = (uint8_t)(CLAIM_WAITS | CLAIM_WATCHES | level << CLAIM_LEVEL_SHIFT);
     struct request *r = claim_request(n, first_member(offer->offers), &options, offer->group, flags, watch_done);
     r->arg = (uintptr_t)offer;
     offer->watch = r->seq;

@@ -87,12 +87,8 @@ void offers_changed(struct node *n, struct offers *offers);
 /* Makes a blocking command wait for messages. */
 void waiting_begin(struct node *n, struct consume *x);
 
-/* Call this whenever a command sends a claim. */
-void waiting_claim_sent(struct node *n, struct consume *x);
-
-/* These continue a command in CONSUME_WAITING after its timer has fired, after its claim was answered without messages,
- * and after BLOCK has expired or was interrupted. */
-void waiting_on_timer(struct node *n, struct consume *x);
+/* These continue a command in CONSUME_WAITING after its claim was answered without messages, and after BLOCK has
+ * expired or was interrupted. */
 void waiting_found_nothing(struct node *n, struct consume *x);
 void waiting_end(struct node *n, struct consume *x);
 

@@ -3,7 +3,6 @@
 
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
-#include "nodes/replicated/cluster_features.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
 
@@ -50,14 +49,14 @@ struct gather *publish_array_new(struct call *c, uint32_t n)
     return &m->g;
 }
 
-void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, enum publish_view view, struct gather *all, uint32_t at)
+void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, struct gather *all, uint32_t at)
 {
     struct queued_write *w = xmalloc(sizeof *w + it->body.len + it->dedup.len + it->guard.len);
-    w->target = (struct write_target){.conn = c->conn->id, .slot = c->slot, .topic = t, .all = all, .at = at, .view = (uint8_t)view, .partition = it->partition};
+    w->target = (struct write_target){.conn = c->conn->id, .slot = c->slot, .topic = t, .all = all, .at = at, .partition = it->partition};
     w->consumer_group = SLICE_NONE;
     w->message = *it;
     w->message.topic = t->id;
-    if ((c->deferred != NULL || (c->transaction != NULL && t->asked_ms >= c->began_ms)) && t->was_created && c->n->cluster_version >= FEATURE_TENANTS) {
+    if ((c->deferred != NULL || (c->transaction != NULL && t->asked_ms >= c->began_ms)) && t->was_created) {
         w->message.flags |= MESSAGE_CREATED_TOPIC;
     }
     slice_t *parts[] = {&w->message.body, &w->message.dedup, &w->message.guard};
@@ -120,10 +119,8 @@ bool publish_finish(struct node *n, const struct queued_write *w, struct reader 
     buf_clear(scratch);
     if (row.status != PUBLISH_OK && row.status != PUBLISH_DUPLICATE) {
         put_publish_refusal(scratch, n->cluster_version, row.status, topic_name(t->topic), row.offset, &w->message);
-    } else if (t->view == VIEW_MESSAGE_ID) {
-        put_message_id(scratch, topic_name(t->topic), partition, row.offset);
     } else {
-        put_stream_id(scratch, row.id);
+        put_message_id(scratch, topic_name(t->topic), partition, row.offset);
     }
     target_reply(n, t, buf_slice(scratch));
     return true;

@@ -9,12 +9,6 @@ bool release_check_arguments(struct call *c)
     if (!slice_ieq(c->argv[LEAVE_KEEP_AT], "KEEP")) {
         return arg_unknown(c, c->argv[LEAVE_KEEP_AT]);
     }
-    /* The error is ERR, as from an older release, so that a client can treat both alike. */
-    if (c->n->cluster_version < FEATURE_DELIVERY_ENDINGS) {
-        call_error(c, "ERR", "KEEP needs cluster version %u: upgrade every node and send CLUSTER.UPGRADE",
-                   FEATURE_DELIVERY_ENDINGS);
-        return false;
-    }
     if (c->argc - LEAVE_KEEP_AT - 1 > LIMIT_KEPT_RECEIPTS) {
         call_error(c, "LIMIT", "KEEP takes at most %u receipts: nothing was done", LIMIT_KEPT_RECEIPTS);
         return false;

@@ -30,7 +30,7 @@ static void end_attempt(struct node *n, struct local_member *m)
     s->is_confirmed = error.len == 0 && !s->is_early;
     s->is_missing &= !s->is_confirmed;
     uint64_t waited_ms = busy_waited_ms(n, s->began_ms);
-    if (s->is_confirmed && s->as_of != 0) {
+    if (s->is_confirmed) {
         if (!list_empty(&m->consumes)) {
             offers_of(n, m); /* The Raft groups are surveyed while the directory records the subscription. */
         }
@@ -39,7 +39,7 @@ static void end_attempt(struct node *n, struct local_member *m)
         /* No command waits. If the attempt has failed, the next renewal repeats it. */
     } else if (error.len == 0 && s->is_early && waited_ms < n->opt.request_timeout_ms) {
         local_member_renew_in(n, m, RETRY_TOPIC_MS + waited_ms / 4);
-    } else if (!s->is_confirmed && s->is_required) {
+    } else if (s->is_required) {
         if (error.len == 0) {
             resp_error(&error, "LOADING",
                        "the topic's partitions were not ready for the new consumer group in time: retry");
@@ -118,9 +118,8 @@ void subscription_update(struct node *n, struct local_member *m, enum subscripti
 {
     struct subscription *s = &m->subscription;
     /* XGROUP DESTROY accepts a topic with one partition, and the directory does not learn of it. */
-    s->is_missing |= as_of != 0 && !s->admits && !s->is_confirmed && m->topic->config.partitions == 1;
-    bool is_complete = as_of != 0 ? state == SUBSCRIPTION_COMPLETE : s->is_confirmed;
-    if ((is_complete && !s->is_missing) || n->cluster_version < FEATURE_ENGINE || MUTANT("Q15")) {
+    s->is_missing |= !s->admits && !s->is_confirmed && m->topic->config.partitions == 1;
+    if ((state == SUBSCRIPTION_COMPLETE && !s->is_missing) || MUTANT("Q15")) {
         admit(s);
         return;
     }

@@ -107,7 +107,8 @@ struct topic_ref *topic_named(struct node *n, slice_t name)
     return row_named(n, name, false);
 }
 
-struct topic_ref *call_topic_named(const struct call *c, slice_t name)
+/* Works like topic_named(), but also for stream commands. */
+static struct topic_ref *call_topic_named(const struct call *c, slice_t name)
 {
     return row_named(c->n, name, topics_exclude_streams(c->n) && strcmp(c->cmd->group, "stream") == 0);
 }
@@ -126,28 +127,20 @@ struct topic_ref *topic_by_id(struct node *n, uint64_t id)
     return m != NULL ? CONTAINER_OF(m, struct topic_ref, by_id) : NULL;
 }
 
-struct topic_config topic_defaults(const struct node *n, bool stream)
+struct topic_config topic_defaults(const struct node *n)
 {
-    if (stream) {
-        return (struct topic_config){.partitions = 1, .stream = 1};
-    }
     return (struct topic_config){.partitions = n->opt.num_partitions, .max_deliver = n->opt.max_deliver, .visibility_ms = n->opt.ack_timeout_ms,
                                  .backoff_ms = 1000, .backoff_ms_max = 60000};
 }
 
-bool topic_is_key(const struct node *n, const struct topic_ref *t)
-{
-    return t->state == TOPIC_KNOWN && t->config.stream && cluster_uses_engine(n);
-}
-
 uint32_t topic_owner_group(const struct node *n, const struct topic_ref *t)
 {
-    return topic_is_key(n, t) ? t->groups[0] : topics_group(n);
+    return topic_is_key(t) ? t->groups[0] : topics_group(n);
 }
 
 static void topic_learn(struct node *n, struct topic_ref *t, const struct topic_row *row)
 {
-    if (t->state == TOPIC_KNOWN && t->version > row->version && !topic_is_key(n, t)) {
+    if (t->state == TOPIC_KNOWN && t->version > row->version && !topic_is_key(t)) {
         return;
     }
     if (t->id != row->id) {
@@ -294,13 +287,13 @@ static void done_create(struct node *n, struct request *r, struct reply a)
     topic_release(queue_doors(n), t);
 }
 
-void topic_send_create(struct node *n, struct topic_ref *t, bool stream)
+static void send_create(struct node *n, struct topic_ref *t)
 {
     struct request *r = topics_request(n, TOPIC_OP_CREATE, done_create);
     topic_hold(t);
     r->arg = (uintptr_t)t;
     r->arg2 = 1;
-    struct topic_create o = {.name = topic_name(t), .maybe = true, .config = topic_defaults(n, stream)};
+    struct topic_create o = {.name = topic_name(t), .maybe = true, .config = topic_defaults(n)};
     o.config.partitions = t->asked_single ? 1 : o.config.partitions;
     topic_put_create(&r->payload, &o);
     request_submit(n, r);
@@ -312,7 +305,7 @@ static void done_row(struct node *n, struct request *r, struct reply a)
     bool unknown = a.kind == REPLY_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_UNKNOWN;
     if (t->state == TOPIC_ASKED) { /* else it was learned meanwhile, by a call that looked for itself */
         take_asked_row(n, t, r, a);
-        if (unknown && t->no_stream && t->is_string) {
+        if (unknown && t->is_string) {
             buf_clear(&t->error);
             buf_append_str(&t->error, "-" IS_STRING "\r\n");
         }
@@ -344,7 +337,6 @@ static void done_stream(struct node *n, struct request *r, struct reply a)
         done_row(n, r, a);
         return;
     }
-    t->no_stream = true;
     t->is_string = a.bytes.len > 1 && a.bytes.ptr[1] == NAME_OF_STRING;
     t->is_collection = a.bytes.len > 1 && a.bytes.ptr[1] == NAME_OF_COLLECTION;
     if (t->only_stream) {
@@ -352,8 +344,8 @@ static void done_stream(struct node *n, struct request *r, struct reply a)
         done_row(n, r, a);
         return;
     }
-    if (want == WANT_OR_CREATE || want == WANT_OR_CREATE_SINGLE || (want == WANT_OR_CREATE_STREAM && !t->is_string)) {
-        topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
+    if (want >= WANT_OR_CREATE) {
+        send_create(n, t);
     } else {
         request_submit(n, row_request(n, t, QQ_TOPIC, done_row));
     }
@@ -401,7 +393,7 @@ static void done_fresh(struct node *n, struct request *r, struct reply a)
 
 static struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done)
 {
-    return row_request(n, t, topic_is_key(n, t) || t->only_stream ? QQ_STREAM : QQ_TOPIC, done);
+    return row_request(n, t, topic_is_key(t) || t->only_stream ? QQ_STREAM : QQ_TOPIC, done);
 }
 
 void topic_invalidate(struct topic_ref *t, uint64_t id)
@@ -420,30 +412,23 @@ void topic_refresh(struct node *n, struct topic_ref *t)
     request_submit(n, topic_row_request(n, t, done_refresh));
 }
 
-static void ask(struct node *n, struct topic_ref *t, enum topic_want want)
+void topic_ask(struct node *n, struct topic_ref *t, enum topic_want want)
 {
+    if (t->state == TOPIC_ASKED) {
+        return;
+    }
     t->state = TOPIC_ASKED;
     t->asked_ms = n->now_ms;
     t->asked_create = want >= WANT_OR_CREATE;
     t->asked_single = want == WANT_OR_CREATE_SINGLE;
-    t->no_stream = topics_exclude_streams(n) && !t->only_stream;
-    if (cluster_uses_engine(n) && !t->no_stream) {
+    if (!topics_exclude_streams(n) || t->only_stream) {
         struct request *r = row_request(n, t, QQ_STREAM, done_stream);
         r->arg2 = want;
         request_submit(n, r);
-        return;
-    }
-    if (want < WANT_OR_CREATE) {
-        request_submit(n, topic_row_request(n, t, done_row));
-        return;
-    }
-    topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
-}
-
-void topic_ask(struct node *n, struct topic_ref *t, enum topic_want want)
-{
-    if (t->state != TOPIC_ASKED) {
-        ask(n, t, want);
+    } else if (t->asked_create) {
+        send_create(n, t);
+    } else {
+        request_submit(n, row_request(n, t, QQ_TOPIC, done_row));
     }
 }
 
@@ -498,9 +483,7 @@ static struct topic_ref *topic_in_transaction(struct call *c, struct topic_ref *
     topic_hold(t);
     buf_append(&queue_conn(c->conn)->txn_topics, &t, sizeof t);
     conn_resume_with(c, t);
-    if (t->state != TOPIC_ASKED) {
-        ask(c->n, t, want);
-    }
+    topic_ask(c->n, t, want);
     return NULL;
 }
 
@@ -508,20 +491,6 @@ bool arg_topic(struct call *c, slice_t name, enum topic_want want)
 {
     bool may_be_long = name.len > LIMIT_KEY_BYTES && want < WANT_OR_CREATE;
     return arg_name(c, name, "the topic", may_be_long ? stored_key_limit(doors_limits(c->n), name) : LIMIT_KEY_BYTES);
-}
-
-bool call_topic_prefetch(struct call *c, slice_t name)
-{
-    struct topic_ref *t = call_topic_named(c, name);
-    if (t->state == TOPIC_KNOWN || (t->state == TOPIC_MISSING && c->deferred != NULL && t->asked_ms >= c->deferred->since_ms)) {
-        return false;
-    }
-    topic_hold(t);
-    buf_append(&queue_conn(c->conn)->txn_topics, &t, sizeof t);
-    if (t->state != TOPIC_ASKED) {
-        ask(c->n, t, WANT_IF_THERE);
-    }
-    return true;
 }
 
 struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
@@ -555,9 +524,7 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
         return answer_missing(c, t, want);
     }
     call_defer(c, t);
-    if (t->state != TOPIC_ASKED) {
-        ask(c->n, t, want);
-    }
+    topic_ask(c->n, t, want);
     return NULL;
 }
 

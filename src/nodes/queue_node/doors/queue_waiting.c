@@ -10,14 +10,6 @@
 /* A node keeps this many claims at a Raft group that has no messages. They commit together with the next publishes. */
 enum { STANDING_CLAIMS = 4 };
 
-/* Cluster versions before FEATURE_SHARED_GROUPS have no offers, so a claim visits each Raft group for this long. */
-enum { VISIT_MS = 20 };
-
-static bool visits_groups(const struct consume *x)
-{
-    return x->state == CONSUME_WAITING && !x->over && list_empty(&x->of_offers) && member_groups(x->member) > 1;
-}
-
 void waiting_begin(struct node *n, struct consume *x)
 {
     struct offers *offers = offers_of(n, x->member);
@@ -27,20 +19,8 @@ void waiting_begin(struct node *n, struct consume *x)
         list_push_back(&offers->idle, &x->of_offers);
         offers_changed(n, offers);
     } else if (x->member->n_parts > 0) {
-        consume_claim_at(n, x, member_group(x->member, x->first++), true);
+        consume_claim_at(n, x, x->member->parts[0].group, true);
     }
-}
-
-void waiting_claim_sent(struct node *n, struct consume *x)
-{
-    if (visits_groups(x)) {
-        consume_wake_at(n, x, n->now_ms + VISIT_MS);
-    }
-}
-
-void waiting_on_timer(struct node *n, struct consume *x)
-{
-    (visits_groups(x) ? waiting_begin : consume_send_next)(n, x);
 }
 
 void waiting_found_nothing(struct node *n, struct consume *x)
@@ -62,7 +42,7 @@ void waiting_end(struct node *n, struct consume *x)
     if (x->claim != 0) {
         x->abandon_ms = 0;
         /* An empty reply to a timeout tells the client that there are no messages, which only a leader can know. */
-        (x->timed_out && n->cluster_version >= FEATURE_ENGINE ? claim_expire : claim_withdraw)(n, x->claim);
+        (x->timed_out ? claim_expire : claim_withdraw)(n, x->claim);
     } else if (x->timed_out || (offers != NULL && offers_best(offers, OFFER_OLDEST_UNCLAIMED) != NULL)) {
         consume_start(n, x);
     } else {

@@ -27,43 +27,29 @@ void readiness_add(struct queue_readiness *sum, const struct queue_readiness *pa
     sum->limits = part->limits.concurrency > 0 || part->limits.rate > 0 ? part->limits : sum->limits;
 }
 
-struct queue_readiness readiness_read(const struct multi *m, struct reader *r)
+struct queue_readiness readiness_read(struct reader *r)
 {
     struct queue_readiness readiness = {0};
-    if (m->want >= READINESS_FIELDS) {
-        readiness_row_get(r, &readiness);
-    }
-    if (m->want >= READINESS_AND_LIMIT_FIELDS) {
-        limits_row_get(r, &readiness);
-    }
-    if (m->want >= READINESS_AND_DETAIL_FIELDS) {
-        details_row_get(r, &readiness);
-    }
+    readiness_row_get(r, &readiness);
     return readiness;
 }
 
-void readiness_put(const struct multi *m, struct buf *out, struct queue_readiness readiness)
+void readiness_put(struct buf *out, struct queue_readiness readiness)
 {
-    if (m->want >= READINESS_FIELDS) {
-        resp_field_u64(out, "ready", readiness.ready);
-        resp_field_u64(out, "delayed", readiness.delayed);
-        resp_field_u64(out, "oldest_ready_ms", readiness.oldest_ready_ms);
-        resp_bulk_str(out, "paused");
-        resp_bool(out, readiness.is_paused);
-    }
-    if (m->want >= READINESS_AND_LIMIT_FIELDS) {
-        resp_field_u64(out, "concurrency", readiness.limits.concurrency);
-        resp_field_u64(out, "rate", readiness.limits.rate);
-        resp_field_u64(out, "rate_ms", readiness.limits.rate_ms);
-        resp_field_u64(out, "burst", readiness.limits.burst);
-        resp_bulk_str(out, "limited");
-        resp_bool(out, readiness.is_limited);
-    }
-    if (m->want >= READINESS_AND_DETAIL_FIELDS) {
-        resp_field_u64(out, "pause_remaining_ms", readiness.pause_remaining_ms);
-        resp_field_u64(out, "retrying", readiness.retrying);
-        resp_field_u64(out, "blocked", readiness.blocked);
-    }
+    resp_field_u64(out, "ready", readiness.ready);
+    resp_field_u64(out, "delayed", readiness.delayed);
+    resp_field_u64(out, "oldest_ready_ms", readiness.oldest_ready_ms);
+    resp_bulk_str(out, "paused");
+    resp_bool(out, readiness.is_paused);
+    resp_field_u64(out, "concurrency", readiness.limits.concurrency);
+    resp_field_u64(out, "rate", readiness.limits.rate);
+    resp_field_u64(out, "rate_ms", readiness.limits.rate_ms);
+    resp_field_u64(out, "burst", readiness.limits.burst);
+    resp_bulk_str(out, "limited");
+    resp_bool(out, readiness.is_limited);
+    resp_field_u64(out, "pause_remaining_ms", readiness.pause_remaining_ms);
+    resp_field_u64(out, "retrying", readiness.retrying);
+    resp_field_u64(out, "blocked", readiness.blocked);
 }
 
 static uint64_t number_in(slice_t map, const char *name)
@@ -85,5 +71,5 @@ void readiness_put_total(const struct multi *m, struct buf *out)
                                                       number_in(row, "pause_remaining_ms"), number_in(row, "retrying"),
                                                       number_in(row, "blocked")});
     }
-    readiness_put(m, out, sum);
+    readiness_put(out, sum);
 }

@@ -12,15 +12,12 @@ struct queue_readiness readiness_now(const struct node *n, uint32_t raft_group, 
 /* Adds a partition to a total, which counts as paused or limited if any partition is. */
 void readiness_add(struct queue_readiness *sum, const struct queue_readiness *part);
 
-/* A call that sends QQ_INFO sets multi.want to one of these numbers of fields if it asks for readiness. Otherwise the
- * next three functions read and write nothing. */
-enum { READINESS_FIELDS = 4, READINESS_AND_LIMIT_FIELDS = 9, READINESS_AND_DETAIL_FIELDS = 12 };
+/* Reads a READINESS_ROW. */
+struct queue_readiness readiness_read(struct reader *r);
 
-/* Reads a READINESS_ROW, and its LIMITS_ROW and DETAILS_ROW if the call has asked for them. */
-struct queue_readiness readiness_read(const struct multi *m, struct reader *r);
-
-/* Appends the fields to a RESP map. */
-void readiness_put(const struct multi *m, struct buf *out, struct queue_readiness readiness);
+/* Appends READINESS_FIELDS fields to a RESP map. */
+enum { READINESS_FIELDS = 12 };
+void readiness_put(struct buf *out, struct queue_readiness readiness);
 
 /* Appends the totals of those fields over the call's rows. */
 void readiness_put_total(const struct multi *m, struct buf *out);

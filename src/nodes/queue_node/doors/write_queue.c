@@ -336,10 +336,7 @@ static void redirect(struct node *n, struct queued_write *w)
 
 static enum topic_want want_of(const struct queued_write *w)
 {
-    if (w->queue->settles || w->target.view == VIEW_STREAM_ID_IF_THERE) {
-        return WANT_TOPIC;
-    }
-    return w->target.view == VIEW_MESSAGE_ID ? WANT_OR_CREATE : WANT_OR_CREATE_STREAM;
+    return w->queue->settles ? WANT_TOPIC : WANT_OR_CREATE;
 }
 
 /* Returns true if a waiting write's time is up. The time in which the writes before it were executed does not count. */
@@ -355,8 +352,7 @@ static bool give_up(struct node *n, struct queued_write *w)
     const struct topic_ref *t = w->target.topic;
     struct buf error = {0};
     if (t->state == TOPIC_MISSING && (want_of(w) == WANT_TOPIC || t->asked_create)) {
-        buf_append_slice(&error,
-                         w->target.view == VIEW_STREAM_ID_IF_THERE ? SLICE_LIT("$-1\r\n") : buf_slice(&t->error));
+        buf_append_slice(&error, buf_slice(&t->error));
     } else if (n->now_ms == w->target.began_ms || !has_timed_out(n, w)) {
         return false;
     } else if (w->was_returned) {

@@ -15,7 +15,6 @@ struct write_target {
     uint64_t began_ms;
     uint32_t partition;
     uint32_t at;
-    uint8_t view;
 };
 
 /* One message to publish, or one delivery to settle. Its slices point into `bytes` or into target.all. */

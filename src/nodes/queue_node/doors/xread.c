@@ -117,7 +117,7 @@ static void request_page(struct node *n, struct xread *x, uint32_t i, enum strea
     if (kind == WAIT || kind == WATCH) {
         uint64_t left = x->until_ms > n->now_ms ? x->until_ms - n->now_ms : 1, most = n->opt.request_timeout_ms / 2;
         q.wait_ms = (uint32_t)(left < most ? left : most);
-        q.ids = q.topic != 0 && n->cluster_version >= FEATURE_STREAM_CURSORS ? key_of(x, i) : SLICE_NONE;
+        q.ids = q.topic != 0 ? key_of(x, i) : SLICE_NONE;
         s->waits++;
     }
     struct request *r = gather_ask(n, &x->g, s->cursor.group, i | (uint32_t)kind << KIND_SHIFT);
@@ -198,9 +198,6 @@ static void restart(struct node *n, struct xread *x)
             int len = snprintf(ids[i], sizeof *ids, "%llu-%llu", (unsigned long long)at->after.ms,
                                (unsigned long long)at->after.seq);
             *id_of(x, i) = slice_of(ids[i], (size_t)len);
-        }
-        if (at->topic != 0 && n->cluster_version < FEATURE_STREAM_CURSORS) {
-            topic_invalidate(call_topic_named(&c, key_of(x, i)), at->topic);
         }
     }
     struct deferred_call *again = deferred_call_new(&c);
@@ -318,8 +315,7 @@ static void take_entries(struct node *n, struct xread *x, uint32_t i, enum strea
         s->last_id = m.id;
     }
     count_entries(n, s, count, s->entries.len - before);
-    if ((page.len >= FILL_BYTES_MAX || kind == WATCH) && s->found < x->o.count && !reads_last(x, i) && !x->full &&
-        doors_limits(n)->runs_to_end) {
+    if ((page.len >= FILL_BYTES_MAX || kind == WATCH) && s->found < x->o.count && !reads_last(x, i) && !x->full) {
         request_page(n, x, i, kind == FETCH ? FETCH : MORE);
     }
     /* A transaction that has created this stream may have written to the others too. */
@@ -379,9 +375,6 @@ static void end_round(struct node *n, struct gather *g, struct buf *reply)
     if (x->found > 0 || n->now_ms >= x->until_ms) {
         put_reply(x, reply);
         return;
-    }
-    if (n->cluster_version < FEATURE_REPORTED_READERS) {
-        blocked_confirm(n, g->conn, g->slot);
     }
     x->waits = true;
     x->woken = false;

@@ -39,8 +39,7 @@ void queue_log_free(struct queue_log *q);
 /* Offsets of a partition rise; gaps are fine (a trimmed or restored start). A restored table that claims to have the offset already loses
  * what it has from there on. */
 void queue_log_append(struct queue_log *q, const struct queue_appended *m);
-/* Works like queue_log_append, but stores a long message in fragments, which only queue_log_read joins. Releases before
- * FEATURE_LONG_COMMANDS cannot read them. */
+/* Works like queue_log_append, but stores a long message in fragments, which only queue_log_read joins. */
 void queue_log_append_split(struct queue_log *q, const struct queue_appended *m);
 /* Chunks that end below start go, unless options.needed says that something in them is still needed (then a later trim or tidy takes them).
  * UINT64_MAX: the whole partition goes, whatever is needed. */

@@ -3,7 +3,6 @@
 
 enum {
     ENTRY_REPLY_BYTES = 64, /* the size of an entry in a reply, apart from its fields */
-    FEW_AVAILABLE = 16,
 };
 
 static const struct mark *mark_of(const struct partition *p, uint64_t offset)
@@ -74,28 +73,4 @@ void claim_size_add(struct claim_size *total, const struct partition *p, uint64_
     bytes = bytes > 0 && bytes < total->mark_left ? bytes : total->mark_left;
     total->mark_left -= bytes;
     total->bytes += bytes;
-}
-
-bool claim_needs_max_bytes(const struct queue_sm *sm, const struct queue_claim *c)
-{
-    bool may_add = sm->cluster_version >= FEATURE_LONG_COMMANDS && sm->cluster_version < FEATURE_SIZED_CLAIMS &&
-                   c->max_bytes == 0 && c->count <= LIMIT_CLAIM_MESSAGES;
-    const struct topic *t = may_add ? topic_live(sm, c->topic) : NULL;
-    struct reader parts = reader_of(c->parts);
-    uint64_t bytes = 0, left = c->count;
-    for (uint32_t i = 0; t != NULL && !t->config.ordered && i < c->n_parts; i++) {
-        const struct partition *p = topic_part(t, reader_u32(&parts));
-        const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
-        reader_u64(&parts);
-        /* With max_bytes, a claim sets aside any number of messages, and counts each redelivery as 1 MiB. */
-        if (pos == NULL || p->n_delayed > LIMIT_CLAIM_MESSAGES || pos->n_available > FEW_AVAILABLE) {
-            return false;
-        }
-        uint64_t count = p->end - pos->next < left ? p->end - pos->next : left;
-        if (count > 0) {
-            bytes += end_of(p, mark_of(p, pos->next + count - 1)).bytes - mark_of(p, pos->next)->bytes;
-            left -= count;
-        }
-    }
-    return bytes > bound_of(sm->opt.bounds, BOUND_CLAIM_BYTES);
 }

@@ -36,7 +36,4 @@ struct claim_size {
 /* Adds the message at `offset`, whose pend is `r` or NULL. */
 void claim_size_add(struct claim_size *total, const struct partition *p, uint64_t offset, const struct pend *r);
 
-/* Returns true if a leader should add max_bytes to a claim, because the cluster version does not bound it. */
-bool claim_needs_max_bytes(const struct queue_sm *sm, const struct queue_claim *c);
-
 #endif

@@ -11,8 +11,7 @@ enum { FILL_BYTES_MAX = 2 * 1024 * 1024 };
 /* clang-format off */
 enum queue_query_kind {
     QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK,
-    QQ_PENDING, QQ_CONSUMERS,
-    QQ_FETCH = 12, /* The numbers that are skipped here and below belonged to earlier releases. */
+    QQ_PENDING, QQ_FETCH = 12, /* The numbers that are skipped here and below must not be reused. */
     QQ_STREAM = 18, QQ_STREAMS, QQ_ADOPTION, QQ_STATES, QQ_SCAN, QQ_SLOTS,
     QQ_MAX
 };
@@ -21,29 +20,21 @@ enum queue_query_kind {
 /* The meaning of a field depends on the kind of query. */
 struct queue_query {
     enum queue_query_kind kind;
-    /* The topic for TOPIC and KEY, and the consumer group for MEMBERS, DEAD, PENDING, CONSUMERS, HELD and INFO. A RANGE
-     * with the topic ID 0 names a topic that does not exist yet (FEATURE_AWAIT_STREAM). */
+    /* The topic for TOPIC, and the consumer group for MEMBERS, DEAD, PENDING and INFO. A RANGE with the topic ID 0
+     * names a topic that does not exist yet. */
     slice_t name;
     uint64_t topic;
-    uint32_t partition; /* For KEYS and KEY_COUNT this is the database. KEYS also accepts DATABASES. */
-    /* With `by_id`, a RANGE has stream IDs, PENDING selects only the message `first`, and KEYS includes the streams
-     * that are no keys. Older programs ignore it for the last two. */
+    uint32_t partition;
+    /* With `by_id`, a RANGE has stream IDs, PENDING selects only the message `first`, and INFO has READINESS_ROWs. */
     bool by_id, reverse;
-    bool omits_bodies; /* DEAD reports every message as gone. Older programs ignore this. */
-    bool with_limits;  /* The reply to INFO has LIMITS_ROWs. */
-    bool with_details; /* It has DETAILS_ROWs too, and the replies to STATES and SCAN have RUNNING_ROWs. */
-    /* An inclusive range, of offsets in `ms` unless `by_id` is set. SEEK uses only `first`, which is the cursor of
-     * KEYS.
-     */
+    bool omits_bodies; /* DEAD reports every message as gone. */
+    /* An inclusive range, of offsets in `ms` unless `by_id` is set. SEEK uses only `first`. */
     struct stream_id first, last;
     uint32_t count;
-    /* An empty RANGE waits this long for a message. If `count` is 0, one MESSAGE_GONE reports that there is one
-     * (FEATURE_LONG_COMMANDS). */
+    /* An empty RANGE waits this long for a message. If `count` is 0, one MESSAGE_GONE reports that there is one. */
     uint32_t wait_ms;
-    /* RESOLVE lists pairs of u64 ms and seq, FETCH u64 offsets, and HELD a u32 partition, u64 offset and u64 delivery
-     * each. PENDING may name a consumer. RANGE may name the key that must hold the stream, which it follows if it
-     * waits.
-     */
+    /* FETCH lists u64 offsets. PENDING may name a consumer. RANGE may name the key that must hold the stream, which it
+     * follows if it waits. */
     slice_t ids;
 };
 

@@ -73,14 +73,6 @@ static void count_waiting(const struct position *pos, uint64_t log_ms, struct qu
     }
 }
 
-bool queue_sm_is_paused(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group)
-{
-    const struct topic *t = topic_live(sm, topic);
-    const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
-    const struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;
-    return pos != NULL && pos->is_paused;
-}
-
 uint64_t position_count_ready(const struct position *pos)
 {
     return pos->n_available + minus_or_zero(position_lag(pos), records_ahead(pos, false, pos->next));

@@ -28,9 +28,6 @@ struct queue_readiness {
 struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group,
                                           uint64_t log_ms, uint64_t wall_ms);
 
-/* Returns true if the consumer group is paused at the partition. */
-bool queue_sm_is_paused(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
-
 /* Returns queue_readiness.ready for a position. */
 struct partition;
 struct position;

@@ -97,14 +97,6 @@ static struct state_row state_of(const struct state_query *q, const struct parti
     return row;
 }
 
-static void put_row(const struct state_query *q, const struct state_row *row, struct buf *out)
-{
-    state_row_put(out, row);
-    if (q->with_details) {
-        running_row_put(out, row);
-    }
-}
-
 void queue_put_states(const struct state_query *q, uint32_t count, slice_t messages, struct buf *out)
 {
     const struct topic *t = topic_live(q->sm, q->topic);
@@ -116,7 +108,7 @@ void queue_put_states(const struct state_query *q, uint32_t count, slice_t messa
     for (struct reader r = reader_of(messages); count > 0; count--) {
         const struct partition *p = topic_part(t, reader_u32(&r));
         struct state_row row = state_of(q, p, reader_u64(&r));
-        put_row(q, &row, out);
+        state_row_put(out, &row);
     }
 }
 
@@ -167,7 +159,7 @@ void queue_put_scan(const struct state_query *q, const struct state_scan *scan, 
            out->len - count_at < STATE_PAGE_BYTES) {
         struct state_row row = state_of(q, p, offset);
         if (row.state == scan->state) {
-            put_row(q, &row, out);
+            state_row_put(out, &row);
             count++;
         }
         examined += cost;

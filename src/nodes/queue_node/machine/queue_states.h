@@ -24,12 +24,9 @@ struct state_row {
     slice_t text;        /* the consumer of a message in flight, or else its last error, if it has one */
     uint64_t running_ms; /* the time since the delivery of a message in flight */
 };
-#define STATE_ROW(F, s) F(u64, s->offset) F(u8, s->state) F(u32, s->deliveries) F(u64, s->ms) F(bytes, s->text)
+#define STATE_ROW(F, s)                                                                                                \
+    F(u64, s->offset) F(u8, s->state) F(u32, s->deliveries) F(u64, s->ms) F(bytes, s->text) F(u64, s->running_ms)
 ROW_CODEC(state_row_put, state_row_get, state_row, STATE_ROW)
-
-/* If the query has with_details, which needs cluster version 12, this row follows each STATE_ROW. */
-#define RUNNING_ROW(F, s) F(u64, s->running_ms)
-ROW_CODEC(running_row_put, running_row_get, state_row, RUNNING_ROW)
 
 /* A scan takes no further message once its reply has this size. */
 enum { STATE_PAGE_BYTES = 2 * 1024 * 1024 };
@@ -38,7 +35,6 @@ struct state_query {
     const struct queue_sm *sm;
     uint64_t topic, now_log_ms;
     slice_t group; /* empty for all consumer groups together, whose deliveries then count as JOB_READY */
-    bool with_details;
 };
 
 /* Appends QUEUE_NO_TOPIC, or QUEUE_DONE and a list with a STATE_ROW for each of `count` messages. `messages` has a u32

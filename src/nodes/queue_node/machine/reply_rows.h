@@ -99,29 +99,19 @@ ROW_CODEC(partition_row_put, partition_row_get, partition_row, PARTITION_ROW)
     ID_FIELDS(F, g->last_id) F(u64, g->consumers)
 ROW_CODEC(position_row_put, position_row_get, group_info, POSITION_ROW)
 
-/* If QQ_INFO has by_id, which needs FEATURE_QUEUE_CONTROL, this row follows each POSITION_ROW. It also follows each
- * PARTITION_ROW, where it describes a consumer group that has no position. */
-#define READINESS_ROW(F, g) F(u64, g->ready) F(u64, g->delayed) F(u64, g->oldest_ready_ms) F(u8, g->is_paused)
-ROW_CODEC(readiness_row_put, readiness_row_get, queue_readiness, READINESS_ROW)
-
-/* If QQ_INFO also has with_limits, which needs FEATURE_JOBS, this row follows each READINESS_ROW. */
-#define LIMITS_ROW(F, g) \
+/* If QQ_INFO has by_id, this row follows each POSITION_ROW. It also follows each PARTITION_ROW, where it describes a
+ * consumer group that has no position. */
+#define READINESS_ROW(F, g) \
+    F(u64, g->ready) F(u64, g->delayed) F(u64, g->oldest_ready_ms) F(u8, g->is_paused) \
     F(u32, g->limits.concurrency) F(u32, g->limits.rate) F(u32, g->limits.rate_ms) F(u32, g->limits.burst) \
-    F(u8, g->is_limited)
-ROW_CODEC(limits_row_put, limits_row_get, queue_readiness, LIMITS_ROW)
-
-/* If QQ_INFO also has with_details, which needs cluster version 12, this row follows each LIMITS_ROW. */
-#define DETAILS_ROW(F, g) F(u64, g->pause_remaining_ms) F(u64, g->retrying) F(u64, g->blocked)
-ROW_CODEC(details_row_put, details_row_get, queue_readiness, DETAILS_ROW)
+    F(u8, g->is_limited) F(u64, g->pause_remaining_ms) F(u64, g->retrying) F(u64, g->blocked)
+ROW_CODEC(readiness_row_put, readiness_row_get, queue_readiness, READINESS_ROW)
 
 /* A message in flight, in QQ_PENDING. */
 #define PENDING_ROW(F, p) \
     F(bytes, p->consumer) F(u64, p->offset) ID_FIELDS(F, p->id) F(u64, p->idle_ms) F(u64, p->deliveries) \
     F(u64, p->generation) F(u64, p->delivery)
 ROW_CODEC(pending_row_put, pending_row_get, pending_info, PENDING_ROW)
-
-/* A consumer at a partition, in QQ_CONSUMERS. */
-#define CONSUMER_ROW(F, c) F(bytes, c->name) F(u64, c->pending) F(u64, c->idle_ms) F(u64, c->inactive_ms)
 
 /* A topic in the directory is a TOPIC_ROW, a CONFIG_ROW, and the u32 consensus group of each partition. Log entries and
  * snapshots store these rows too. topics_codec.c has their encoders and decoders. */
@@ -138,7 +128,7 @@ struct assignment_row {
 #define ASSIGNMENT_ROW(F, a) F(u32, a->partition) F(u64, a->since)
 ROW_CODEC(assignment_row_put, assignment_row_get, assignment_row, ASSIGNMENT_ROW)
 
-/* The reply to a watch with CLAIM_OFFERS. It begins like that of a claim that has found nothing. */
+/* The reply to a claim with CLAIM_WATCHES. It begins like that of a claim that has found nothing. */
 struct offer_row {
     struct reply_head head;
     struct queue_offer offer;

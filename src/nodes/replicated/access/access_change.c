@@ -122,12 +122,10 @@ static void put_user(struct access_change *x, slice_t name, const struct access_
     struct buf line = {0};
     if (row != NULL) {
         buf_append_slice(&line, access_row_mark(row));
-    } else if (x->marks_creations && !slice_eq(name, SLICE_LIT("default"))) {
+    } else if (!slice_eq(name, SLICE_LIT("default"))) {
         access_table_put_mark(&x->table, &line);
     }
     access_user_describe(u, &line);
-    x->confines |= access_user_is_confined(u);
-    x->has_worker |= u->is_worker;
     if (row == NULL || !slice_eq(buf_slice(&row->line), buf_slice(&line))) {
         access_table_put(&x->puts, name, buf_slice(&line));
     }
@@ -441,7 +439,6 @@ void access_change_reset(struct access_change *x)
     access_table_fini(&x->drops);
     buf_clear(&x->error);
     x->dropped = 0;
-    x->confines = x->has_worker = false;
 }
 
 void access_change_fini(struct access_change *x)

@@ -32,7 +32,6 @@ struct access_change {
      * the table's version is above 0 (access_is_loaded). */
     bool initial;
     bool dry_run;         /* only validates the rules, and computes no slow hash */
-    bool marks_creations; /* The cluster has FEATURE_USER_CREATIONS. */
     bool records_files;   /* The cluster has FEATURE_REVOKED_PASSWORDS. */
     bool has_requirepass; /* For CHANGE_ALL: the node has REQUIREPASS, which the file must not seem to revoke. */
     bool must_match;      /* For CHANGE_SAVED: it is an error if the file does not have exactly the table's users. */
@@ -47,8 +46,6 @@ struct access_change {
     struct access_table puts, drops;
     /* The number of users that ACL DELUSER deletes. */
     uint32_t dropped;
-    bool confines;    /* A user is confined to databases, which needs FEATURE_DATABASE_RULES. */
-    bool has_worker;  /* A user has the rule `worker`, which needs FEATURE_OVERDRAFT. */
     struct buf error; /* the text that follows "-ERR "; empty on success */
 };
 
