@@ -16,6 +16,7 @@ Rules, by the word a finding carries:
   undefined, unused, constant, label, protocol: structure_names.py
   layer, legacy: structure_layers.py
   replicated: structure_replicated.py
+  version: structure_versions.py
 
 Usage: tools/lint/check_structure.py [ROOT]      exit code 0: clean, 1: findings, one a line as file:line: rule: text
 """
@@ -28,6 +29,7 @@ import sys
 import structure_layers
 import structure_names
 import structure_replicated
+import structure_versions
 
 FILE_LINES_MAX = 700
 FUNCTION_LINES_MAX = 70
@@ -281,6 +283,7 @@ def check_tree(root):
     def report(name, line, rule, text):
         findings.append(f'{name}:{line}: {rule}: {text}')
     structure_names.check(texts, report)
+    structure_versions.check(texts, report)
     includes = list_includes(texts, files)
     structure_layers.check(names, includes, report)
     sources = {name: strip_c(text) for name, text in texts.items() if name.startswith('src/nodes/') and name.endswith(('.c', '.h'))}

@@ -132,6 +132,7 @@ LINT: list[Step] = [
     Structure('structure'),
     ToolTest('structure-selftest', ('tools/lint/check_structure_test.py',)),
     ToolTest('layers-selftest', ('tools/lint/structure_layers_test.py',)),
+    ToolTest('versions-selftest', ('tools/lint/structure_versions_test.py',)),
     ToolTest('runner-selftest', ('tools/testing/runner_test.py',)),
     Lint('lint', since=LAST_RELEASE),
     ToolTest('lint-selftest', ('tools/lint/lint_test.py',), needs=('lint',)),
