@@ -16,6 +16,8 @@
 
 enum { PEER = 2, TERM = 5, STEP_MS = 20 };
 
+enum { BACKLOG_MS = 30000 }; /* A congested link delays an election for at most this long. */
+
 static struct one_node o;
 static uint32_t group;
 
@@ -80,7 +82,7 @@ static bool follows(void)
 static uint64_t time_until_timeout_ms(void (*meanwhile)(struct one_node *o))
 {
     uint64_t from = o.now_ms;
-    while (follows() && o.now_ms < from + 10000) {
+    while (follows() && o.now_ms < from + 2 * (uint64_t)BACKLOG_MS) {
         if (meanwhile != NULL) {
             meanwhile(&o);
         }
@@ -98,7 +100,7 @@ static void test_silence(void **state)
 static void test_bytes_of_an_unfinished_frame(void **state)
 {
     (void)state;
-    uint64_t most = 5 * o.options.election_ms_max + STEP_MS;
+    uint64_t most = BACKLOG_MS + 6 * o.options.election_ms_max + STEP_MS;
     assert_in_range(time_until_timeout_ms(one_peer_part), 4 * o.options.election_ms_max, most);
 }
 

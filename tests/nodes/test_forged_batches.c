@@ -225,6 +225,9 @@ static void damaged_pubsub_messages_are_survived(void **state)
         buf_put_u8(&payload, question);
         buf_put_u8(&payload, SUBSCRIPTION_CHANNEL);
         buf_put_bytes(&payload, SLICE_LIT("news"));
+        if (question >= CENSUS_NAMES) {
+            buf_put_u64(&payload, 0); /* The cursor. */
+        }
         say_damaged_copies(f, false, &payload);
     }
     /* Each answer arrives before the node's real one, while the question is open. */

@@ -5,7 +5,6 @@
 #include "consensus/pbft/pbft_replica.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/node_state.h"
 
@@ -33,7 +32,7 @@ enum disk { KEPT, WIPED };
 static struct cluster {
     struct four *f;
     bool pbft;
-    bool reports_bound;   /* Each node supports only BOUND_VERSION once it has all its links. */
+    bool reports_bound;   /* Each node supports only BOUND_VERSION once the cluster has been created. */
     int count;            /* The value of the key `counter`. */
     struct buf log[FOUR]; /* What each node has logged since its last start. */
     uint64_t first_applied[FOUR];
@@ -63,7 +62,7 @@ static bool linked(int n, int other)
 static void record_log(void *arg, int n, const struct effect *effect)
 {
     (void)arg;
-    if (c.reports_bound && node(n) != NULL && members_linked(node(n)) == FOUR) {
+    if (c.reports_bound && node(n) != NULL && !node(n)->bootstrap.waiting) {
         node(n)->opt.version_max = BOUND_VERSION;
     }
     if (effect->type == EF_LOGLINE) {
