@@ -46,7 +46,6 @@ service_files += files(
   'base_node/membership/cluster_version.c',
   'base_node/membership/version_reports.c',
   'base_node/membership/creation_settings.c',
-  'base_node/membership/engine_version.c',
   'base_node/membership/keyspace_layout.c',
   'base_node/membership/member_query.c',
   'base_node/membership/node_types.c',

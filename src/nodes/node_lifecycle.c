@@ -120,10 +120,6 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     n->replication.current = o->replication_factor;
     processors_set_directory(n, cluster_meta_processor(buf_slice(&recovered->cluster_meta)));
     n->version_too_old = n->version_too_old || !cluster_meta_load(n, buf_slice(&recovered->cluster_meta));
-    /* A cluster with STREAMS_WITH=cache never has an older version, which would put streams into other groups. */
-    if (n->layout.messages_apart && !n->layout.streams_apart && !cluster_uses_engine(n)) {
-        n->cluster_version = engine_first_version(n);
-    }
     doors_version_changed(n);
     placement_compute_by_ring(n); /* node_recover_group needs this placement. */
     n->opt.node_uuid = n->meta.disk != 0 ? n->meta.disk : o->node_uuid;

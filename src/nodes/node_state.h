@@ -11,7 +11,6 @@
 #include "nodes/base_node/clocks/busy.h"
 #include "nodes/base_node/replica/costly_entries.h"
 #include "nodes/base_node/membership/creation_settings.h"
-#include "nodes/base_node/membership/engine_version.h"
 #include "nodes/base_node/replica/divergence.h"
 #include "nodes/base_node/replica/group_schedule.h"
 #include "nodes/base_node/membership/placement_record.h"

@@ -1,7 +1,6 @@
 /* Runs the encoder of DUMP on each key of a restored node, without the limits of a command (dump_keys.h). */
 #include "nodes/keyspace/dump_keys.h"
 
-#include "nodes/base_node/membership/engine_version.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/host/node_execution.h"
@@ -92,7 +91,7 @@ static bool put_key(struct key_file *f, struct execution *x, slice_t name)
 
 static bool put_group(struct key_file *f, struct node *n, struct node_group *g, uint64_t wall_ms)
 {
-    if (!cluster_uses_engine(n) || streams_await_adoption(g)) {
+    if (n->cluster_version < layout_first_engine_version(&n->layout) || streams_await_adoption(g)) {
         buf_append_str(f->error, "this backup is too old: restore it as a new cluster, and import from that");
         return false;
     }

@@ -119,7 +119,7 @@ static void set_version(void *machine, uint32_t cluster_version, uint64_t log_ms
 {
     struct queue_machine *m = machine;
     (void)log_ms;
-    bool key_streams = cluster_version >= engine_first_version(m->n);
+    bool key_streams = cluster_version >= layout_first_engine_version(&m->n->layout);
     queue_sm_set_version(m->sm, cluster_version);
     queue_sm_enable_key_streams(m->sm, key_streams);
     if (m->topics != NULL) {

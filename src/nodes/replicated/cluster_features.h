@@ -57,7 +57,7 @@ enum {
     FEATURE_SNAPSHOT_HOLD = 9,
     /* Commands and replies may exceed a frame, and may block a node for seconds (utils/version_limits.h). */
     FEATURE_LONG_COMMANDS = 9,
-    /* The engine also runs where NODE_TYPE leaves out the cache, or separates it from the queue (engine_version.h). */
+    /* The engine also runs where NODE_TYPE leaves out the cache, or separates it from the queue. */
     FEATURE_ENGINE_EVERYWHERE = 9,
     /* One of two voters is made a learner before it is removed, so the other can recover from the loss of its disk. */
     FEATURE_TWO_VOTER_RECOVERY = 9,
