@@ -71,7 +71,6 @@ struct group_queue {
 
 struct node_queue {
     uint64_t renew_claims_ms; /* when claims_renew() next looks for old claims */
-    uint64_t memory_bytes, memory_turn; /* the last result of queue_memory_used(), and the turn in which it was measured */
     struct queue_out out;
     struct topics_out topics_out;
     struct queue_sm_stats counted; /* by the groups' machines while this node led */

@@ -4,19 +4,6 @@
 #include "nodes/node_state.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 
-uint64_t queue_memory_used(struct node *n)
-{
-    struct node_queue *here = queue_here(n);
-    if (here->memory_turn != n->turn_no) {
-        here->memory_turn = n->turn_no;
-        here->memory_bytes = 0;
-        for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
-            here->memory_bytes += queue_machine(g) != NULL ? queue_sm_budgeted_bytes(queue_machine(g)->sm) : 0;
-        }
-    }
-    return here->memory_bytes;
-}
-
 void queue_memory_duty(struct node *n, struct node_group *g)
 {
     struct leader_entry *entry = &group_queue(g)->memory;
