@@ -130,7 +130,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         MEM_TEST(a_restored_machine_lists_the_same_pages),
-        MEM_TEST(a_scan_visits_only_its_own_database),
+        cmocka_unit_test_setup_teardown(a_scan_visits_only_its_own_database, mem_begin, mem_end),
         MEM_TEST(small_slots_skip_the_gaps_of_a_table_but_no_cell),
         MEM_TEST(only_the_requested_types_are_listed),
     };

@@ -57,24 +57,25 @@ static void test_a_long_read_is_repeated_after_an_expiry(void **state)
 
 enum { LARGE_BYTES = 1100 * 1000 };
 
-static void leave_room_for_one_large_value(struct node_options *options)
+static void drop_replaced_values(void *node, uint32_t group, uint64_t index, uint64_t term, slice_t payload,
+                                 uint64_t digest)
 {
-    options->cache_memory_bytes = LARGE_BYTES + 100 * 1000;
-    options->version_max = FEATURE_LIVE_MEMORY - 1;
+    (void)group, (void)index, (void)term, (void)payload, (void)digest;
+    replaced_values_fini(node);
 }
 
-/* Later cluster versions keep a replaced value for its reader outside CACHE_MEMORY (test_dead_data.c). */
-static int begin_with_little_memory(void **state)
+/* The node drops a replaced value after every entry, as it does when newer ones need the memory. */
+static int begin_without_replaced_values(void **state)
 {
-    one_options = leave_room_for_one_large_value;
-    begin_at_version(state, FEATURE_LIVE_MEMORY - 1);
-    one_options = NULL;
+    begin(state);
+    struct one_node *o = *state;
+    node_observe(o->node, &(struct node_observer){.arg = o->node, .applied = drop_replaced_values});
     one_open(*state, 2, DOOR_RESP);
     one_run(*state, 5000);
     return 0;
 }
 
-/* A second client's write needs the memory of the large value, which is dropped before the reply can begin. */
+/* A second client's write is applied in the same turn, so the large value is dropped before the reply can begin. */
 static void expect_uncertain(struct one_node *o, const char *command)
 {
     struct buf text = {0};
@@ -185,36 +186,21 @@ static void test_aborted_transaction_keeps_events_of_earlier_pop(void **state)
     assert_non_null(strstr(one_take(o, 2), "{a}list"));
 }
 
-static void stay_at_version_8(struct node_options *o)
+static void stay_at_floor(struct node_options *o)
 {
-    o->version_max = FEATURE_ENGINE;
+    o->version_max = CLUSTER_VERSION_FLOOR;
 }
 
-static int begin_with_undo_log(void **state)
+static int begin_at_floor(void **state)
 {
     static struct one_node node;
-    one_options = stay_at_version_8;
+    one_options = stay_at_floor;
     one_start(&node, 1);
     one_options = NULL;
-    one_set_version(&node, FEATURE_ENGINE);
+    one_set_version(&node, CLUSTER_VERSION_FLOOR);
     one_open(&node, 1, DOOR_RESP);
     *state = &node;
     return 0;
-}
-
-/* The first changes go into the undo log without an index, so it holds some keys several times. */
-static void test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly(void **state)
-{
-    struct one_node *o = *state;
-    one_ask(o, 1, "SET {a}k old PX 5000000\r\nSET {a}long old\r\nSETRANGE {a}big 1000000 x");
-    const char *replies = one_ask(o, 1,
-                                  "MULTI\r\nSET {a}k one\r\nDEL {a}k\r\nSET {a}k three\r\nINCR {a}n\r\nINCR {a}n\r\n"
-                                  "SETRANGE {a}long 5000 x\r\nAPPEND {a}long y\r\nAPPEND {a}long z\r\nSET {a}k four\r\n"
-                                  "INCR {a}late\r\n"
-                                  "GET {a}big\r\nGET {a}big\r\nGET {a}big\r\nGET {a}big\r\nEXEC");
-    assert_non_null(strstr(replies, "+QUEUED\r\n-LIMIT "));
-    assert_string_equal(one_ask(o, 1, "GET {a}k\r\nPERSIST {a}k\r\nEXISTS {a}n {a}late\r\nGET {a}long"),
-                        "$3\r\nold\r\n:1\r\n:0\r\n$3\r\nold\r\n");
 }
 
 static void test_watch_notices_a_key_that_was_created_overwritten_and_flushed(void **state)
@@ -312,6 +298,7 @@ static void test_a_command_is_refused_below_the_version_of_its_row(void **state)
     expect_prefix(o, "LLEN list", ":0");
 
     o->node->opt.version_max = CLUSTER_VERSION_NEWEST;
+    cluster_version_raise(o->node, CLUSTER_VERSION_NEWEST);
     one_set_version(o, CLUSTER_VERSION_NEWEST);
     make_rpush_new(o->node);
     expect_prefix(o, "RPUSH list x", ":1");
@@ -319,40 +306,6 @@ static void test_a_command_is_refused_below_the_version_of_its_row(void **state)
     expect_prefix(o, "RPUSH list x", "+QUEUED");
     expect_prefix(o, "EXEC", "*1\r\n:2");
     expect_prefix(o, SCRIPT, ":3");
-}
-
-static void support_version_6(struct node_options *options)
-{
-    options->version_max = FEATURE_DATABASES;
-}
-
-static int begin_at_version_6(void **state)
-{
-    static struct one_node node;
-    one_options = support_version_6;
-    one_start(&node, 1);
-    one_options = NULL;
-    one_open(&node, 1, DOOR_RESP);
-    *state = &node;
-    return 0;
-}
-
-static void test_newer_lock_and_queue_commands_are_refused(void **state)
-{
-    expect_prefix(*state, "LOCK.VERIFY name 1 SHARED owner", "-LOADING LOCK.VERIFY needs version 7");
-    expect_prefix(*state, "LOCK.OBSERVE name", "-LOADING LOCK.OBSERVE needs version 10");
-    expect_prefix(*state, "LOCK.ACQUIRE name SHARED PERMITS 2", "-LOADING PERMITS needs version 10");
-    expect_prefix(*state, "QUEUE.RESETFENCE topic name 1", "-LOADING QUEUE.RESETFENCE needs version 7");
-    expect_prefix(*state, "QUEUE.PURGE topic", "-LOADING QUEUE.PURGE needs version 8");
-
-    /* An upgrade would not help these calls, so they must not invite a retry. */
-    expect_prefix(*state, "LOCK.VERIFY name token SHARED owner", "-ERR");
-    expect_prefix(*state, "QUEUE.RESETFENCE topic name token", "-ERR");
-    expect_prefix(*state, "MULTI", "+OK");
-    expect_prefix(*state, "LOCK.VERIFY name 1 SHARED owner", "-ERR");
-    expect_prefix(*state, "QUEUE.RESETFENCE topic name 1", "-ERR");
-    expect_prefix(*state, "QUEUE.PURGE topic", "-ERR");
-    expect_prefix(*state, "EXEC", "-EXECABORT");
 }
 
 static void test_a_stopping_node_lets_a_transaction_finish(void **state)
@@ -377,20 +330,16 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_long_read_is_repeated_after_an_expiry, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_write_whose_large_reply_is_lost_is_uncertain, begin_with_little_memory,
-                                        end),
+        cmocka_unit_test_setup_teardown(test_a_write_whose_large_reply_is_lost_is_uncertain,
+                                        begin_without_replaced_values, end),
         cmocka_unit_test_setup_teardown(test_barrier, begin, end),
         cmocka_unit_test_setup_teardown(test_full_disk_accepts_deletions_beside_writes, begin, end),
         cmocka_unit_test_setup_teardown(test_units_returned_by_two_groups_reach_a_client_at_its_output_limit, begin,
                                         end),
         cmocka_unit_test_setup_teardown(test_aborted_transaction_keeps_events_of_earlier_pop, begin, end),
-        cmocka_unit_test_setup_teardown(test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly,
-                                        begin_with_undo_log, end),
         cmocka_unit_test_setup_teardown(test_watch_notices_a_key_that_was_created_overwritten_and_flushed, begin, end),
         cmocka_unit_test_setup_teardown(test_a_batch_whose_keys_are_prefetched_in_several_steps, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_command_is_refused_below_the_version_of_its_row, begin_with_undo_log,
-                                        end),
-        cmocka_unit_test_setup_teardown(test_newer_lock_and_queue_commands_are_refused, begin_at_version_6, end),
+        cmocka_unit_test_setup_teardown(test_a_command_is_refused_below_the_version_of_its_row, begin_at_floor, end),
         cmocka_unit_test_setup_teardown(test_a_stopping_node_lets_a_transaction_finish, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

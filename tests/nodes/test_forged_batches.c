@@ -39,11 +39,11 @@ static struct reader random_choices(struct prng *g)
 static struct four *start(void)
 {
     struct four *f = four_start();
-    for (int i = 0; i < 100 && node_cluster_version(four_node(f, 0)) < FEATURE_ENGINE; i++) {
+    for (int i = 0; i < 100 && node_cluster_version(four_node(f, 0)) < CLUSTER_VERSION_FLOOR; i++) {
         four_run(f, 100);
     }
     four_run(f, 100);
-    assert_true(node_cluster_version(four_node(f, HONEST)) >= FEATURE_ENGINE);
+    assert_true(node_cluster_version(four_node(f, HONEST)) >= CLUSTER_VERSION_FLOOR);
     return f;
 }
 

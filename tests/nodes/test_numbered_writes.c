@@ -35,7 +35,6 @@ struct model {
 };
 
 static struct bounds bounds;
-static uint32_t version_max;
 
 static void configure(int n, struct node_options *options)
 {
@@ -44,7 +43,6 @@ static void configure(int n, struct node_options *options)
     bounds.max[BOUND_IDEM_ENTRIES] = REMEMBERED;
     bounds.max[BOUND_IDEM_MS] = WINDOW_MS;
     options->bounds = &bounds;
-    options->version_max = version_max;
     options->log_bytes_least = 1;
 }
 
@@ -179,19 +177,6 @@ static void test_pbft(void **state)
     check(four_start_with(configure));
 }
 
-static void test_version_11_refuses_numbers(void **state)
-{
-    (void)state;
-    version_max = FEATURE_NUMBERED_WRITES - 1;
-    struct four *f = four_start_raft_with(configure);
-    version_max = 0;
-    four_run(f, SETTLE_MS);
-    assert_non_null(strstr(four_ask(f, 0, 0, "SET k v SINCE 0/1/w"), "-ERR the mark of SINCE"));
-    assert_non_null(strstr(four_ask(f, 0, 0, "EVAL \"return redis.call('SET', 'k', 1, 'SINCE', '0/1/w')\" 0"),
-                           "ERR the mark of SINCE"));
-    four_stop(f);
-}
-
 /* Sends a write of the client c, and returns whether it was done. A refusal's overriding mark is stored in `mark`. */
 static bool write_in_epoch(struct four *f, const char *write, int epoch, char mark[32], const char *writer)
 {
@@ -259,7 +244,6 @@ int main(void)
         cmocka_unit_test(test_raft),
         cmocka_unit_test(test_pbft),
         cmocka_unit_test(test_epochs),
-        cmocka_unit_test(test_version_11_refuses_numbers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -26,12 +26,6 @@ static void use_short_batches(int n, struct node_options *options)
     options->bounds = &bounds;
 }
 
-static void use_old_version(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_OVERLAPPING_BATCHES - 1;
-}
-
 static void start(struct four *started)
 {
     f = started;
@@ -79,13 +73,6 @@ static void test_writes_do_not_wait_for_replies(void **state)
     (void)state;
     start(four_start_raft());
     push_three(":3\r\n");
-}
-
-static void test_writes_wait_at_an_older_version(void **state)
-{
-    (void)state;
-    start(four_start_raft_with(use_old_version));
-    push_three(":1\r\n");
 }
 
 static void test_reads_do_not_wait_for_replies(void **state)
@@ -221,13 +208,6 @@ static void test_a_deferred_release_leaves_the_barrier_alone(void **state)
     assert_false(release_raises_barrier("SET k v", "+OK\r\n:1\r\n"));
 }
 
-static void test_a_release_waits_for_the_write_in_an_old_version(void **state)
-{
-    (void)state;
-    start(four_start_raft_with(use_old_version));
-    assert_false(release_raises_barrier("SET k v", "+OK\r\n:1\r\n"));
-}
-
 static void test_a_failed_release_has_the_same_reply_behind_a_write(void **state)
 {
     (void)state;
@@ -260,7 +240,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_writes_do_not_wait_for_replies),
-        TEST(test_writes_wait_at_an_older_version),
         TEST(test_reads_do_not_wait_for_replies),
         TEST(test_a_write_does_not_overtake_a_deferred_one),
         TEST(test_a_read_does_not_overtake_a_deferred_one),
@@ -271,7 +250,6 @@ int main(void)
         TEST(test_the_next_holder_finds_no_old_copy),
         TEST(test_only_a_release_behind_an_unanswered_write_raises_the_barrier),
         TEST(test_a_deferred_release_leaves_the_barrier_alone),
-        TEST(test_a_release_waits_for_the_write_in_an_old_version),
         TEST(test_a_release_follows_a_write_that_full_disks_refuse),
         TEST(test_a_failed_release_has_the_same_reply_behind_a_write),
     };

@@ -87,19 +87,6 @@ static void test_split_read_does_not_overtake_a_deferred_get(void **state)
     race_with_deferred_get(four_start_raft(), "MGET big", "*1\r\n$3\r\nnew\r\n");
 }
 
-static void stay_below_engine(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_ENGINE - 1;
-}
-
-static void test_split_read_does_not_overtake_a_deferred_get_before_the_engine(void **state)
-{
-    (void)state;
-    race_with_deferred_get(four_start_raft_with(stay_below_engine), "MGET big", "*1\r\n$3\r\nnew\r\n");
-    race_with_deferred_get(four_start_raft_with(stay_below_engine), "LCS big big LEN", ":3\r\n");
-}
-
 /* The leader executes one unit of a client in each batch, so a pipeline takes many round trips. */
 static void use_write_back_with_short_batches(int n, struct node_options *options)
 {
@@ -145,7 +132,6 @@ int main(void)
         cmocka_unit_test(test_exists_does_not_overtake_a_miss),
         cmocka_unit_test(test_small_read_does_not_overtake_a_deferred_get),
         cmocka_unit_test(test_split_read_does_not_overtake_a_deferred_get),
-        cmocka_unit_test(test_split_read_does_not_overtake_a_deferred_get_before_the_engine),
         cmocka_unit_test(test_write_does_not_overtake_a_redirected_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -447,28 +447,6 @@ static void test_write_back_asks_the_owner(void **state)
     four_stop(f);
 }
 
-static void stay_at_version_8(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_LEASE_READS - 1;
-}
-
-static void test_an_older_cluster_version_logs_every_write(void **state)
-{
-    (void)state;
-    start(stay_at_version_8);
-    entries_for(follower, PEEK, "$1\r\nv\r\n");
-    assert_int_equal(entries_for(follower, PEEK, "$1\r\nv\r\n"), 1);
-    assert_int_equal(entries_for(follower, "RPOP absent", "$-1\r\n"), 1);
-    four_stop(f);
-}
-
-static void stay_at_version_9(int n, struct node_options *options)
-{
-    (void)n;
-    options->version_max = FEATURE_SCRIPT_SEEDS - 1;
-}
-
 /* Calls a script whose `condition` holds in a quarter of its runs, and checks that it writes about that often. */
 static void check_chance(const char *condition)
 {
@@ -490,20 +468,18 @@ static void check_chance(const char *condition)
 static void test_a_script_writes_as_often_as_it_draws_the_chance(void **state)
 {
     (void)state;
-    for (int i = 0; i < 2; i++) {
-        start(i == 0 ? NULL : stay_at_version_9);
-        entries_for(leader, "FLUSHDB\r\nSADD set a b c d\r\nHSET h a 1 b 1 c 1 d 1\r\nZADD z 1 a 1 b 1 c 1 d", "+OK");
-        check_chance("math.random() < 0.25");
-        check_chance("redis.call('srandmember', 'set') == 'a'");
-        check_chance("redis.call('hrandfield', 'h', 1)[1] == 'a'");
-        check_chance("redis.call('zrandmember', 'z', -1)[1] == 'a'");
-        check_chance("redis.sha1hex(redis.call('randomkey') .. redis.call('randomkey') .. redis.call('randomkey') .. "
-                     "redis.call('randomkey') .. redis.call('randomkey') .. redis.call('randomkey')) < '4'");
-        check_chance("math.randomseed(redis.call('time')[2]) or math.random() < 0.25");
-        check_chance("redis.sha1hex(redis.call('time')[2]) < '4'");
-        assert_replicas_agree();
-        four_stop(f);
-    }
+    start(NULL);
+    entries_for(leader, "FLUSHDB\r\nSADD set a b c d\r\nHSET h a 1 b 1 c 1 d 1\r\nZADD z 1 a 1 b 1 c 1 d", "+OK");
+    check_chance("math.random() < 0.25");
+    check_chance("redis.call('srandmember', 'set') == 'a'");
+    check_chance("redis.call('hrandfield', 'h', 1)[1] == 'a'");
+    check_chance("redis.call('zrandmember', 'z', -1)[1] == 'a'");
+    check_chance("redis.sha1hex(redis.call('randomkey') .. redis.call('randomkey') .. redis.call('randomkey') .. "
+                 "redis.call('randomkey') .. redis.call('randomkey') .. redis.call('randomkey')) < '4'");
+    check_chance("math.randomseed(redis.call('time')[2]) or math.random() < 0.25");
+    check_chance("redis.sha1hex(redis.call('time')[2]) < '4'");
+    assert_replicas_agree();
+    four_stop(f);
 }
 
 static void test_a_seeded_draw_needs_no_entry(void **state)
@@ -549,7 +525,6 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_seeded_draw_needs_no_entry),
         cmocka_unit_test(test_a_script_sees_the_same_clock_outside_the_log),
         cmocka_unit_test(test_write_back_asks_the_owner),
-        cmocka_unit_test(test_an_older_cluster_version_logs_every_write),
     };
     if (argc != 2) {
         fprintf(stderr, "usage: %s COMMANDS\n", argv[0]);
