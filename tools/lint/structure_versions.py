@@ -40,7 +40,6 @@ STORED_DATA = frozenset({
     'src/nodes/base_node/state_transfer/checkpoint_snapshot.c',
     'src/nodes/base_node/state_transfer/state_transfer_recv.c',
     'src/nodes/cache_node/cache_service.c',
-    'src/nodes/doors/commands.c',
     'src/nodes/keyspace/engine_service.c',
     'src/nodes/queue_node/group_queue.c',
     'src/nodes/queue_node/queue_machine.c',

@@ -20,7 +20,6 @@ static void on_catch_up_read(struct node *n, struct node_group *g, const struct 
 static const struct fault_model CRASH_FAULTS = {
     .replicas_per_fault = 2,
     .first_version = CLUSTER_VERSION_FIRST,
-    .transactions_version = FEATURE_TRANSACTIONS,
     .request_bytes_max = LIMIT_REQUEST_BYTES,
     .first_settled_index = 0,
     .elections_metric = METRIC_CONSENSUS_ELECTIONS_TOTAL,
@@ -39,7 +38,6 @@ static const struct fault_model CRASH_FAULTS = {
 static const struct fault_model BYZANTINE_FAULTS = {
     .replicas_per_fault = 3,
     .first_version = FEATURE_BFT,
-    .transactions_version = FEATURE_BFT_TRANSACTIONS,
     .request_bytes_max = LIMIT_COMMAND_BYTES,
     .first_settled_index = UINT64_MAX,
     .elections_metric = METRIC_CONSENSUS_VIEW_CHANGES_TOTAL,

@@ -12,8 +12,7 @@ struct node_peer;
 struct fault_model {
     /* A group of replicas_per_fault * f + 1 replicas tolerates f faults. */
     uint32_t replicas_per_fault;
-    /* The cluster version at which a group starts, and the one that introduced transactions. */
-    uint32_t first_version, transactions_version;
+    uint32_t first_version; /* The cluster version at which a group starts. */
     size_t request_bytes_max;
     /* The settled index of a new replica. Where no node caches keys, every entry is settled from the start. */
     uint64_t first_settled_index;

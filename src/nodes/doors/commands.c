@@ -66,7 +66,7 @@ static uint32_t place_of(const struct doors *d, slice_t name)
 static void commands_add(struct doors *d, const struct command *c)
 {
     uint32_t at = first_place(d, slice_str(c->name));
-    syn_assert(strlen(c->name) <= COMMAND_NAME_MAX && c->cluster_version >= FEATURE_ENGINE);
+    syn_assert(strlen(c->name) <= COMMAND_NAME_MAX && c->cluster_version != 0);
     while (d->table[at] != NULL) {
         syn_assert(strcmp(d->table[at]->name, c->name) != 0);
         at = (at + 1) & d->table_mask;

@@ -14,16 +14,6 @@ enum {
     FEATURE_CLOCK = 7, /* Adds META_CLOCK, and a clock in the head of snapshots (base_node/clocks/group_clock.h). */
     FEATURE_HOLDER_KEYS = 4, /* A lock may be acquired with a holder key, which is then required to release it. */
     FEATURE_BFT = 4,         /* PBFT groups start at this version. */
-    /* PBFT replicas first report a suspected primary (SUSPECT), before they start a view change. */
-    FEATURE_PBFT_PRE_VOTE = 7,
-    FEATURE_VIEWS = 5,  /* Nodes exchange the data that the console shows (base_node/observability/console_views.h). */
-    FEATURE_ACCESS = 5, /* The cluster has users and access rules (nodes/access/). */
-    FEATURE_ACCESS_CONFIRM = 7, /* The leader of group 0 replies to ACCESS_CONFIRM. */
-    /* Transactions are available under Raft. */
-    FEATURE_TRANSACTIONS = 5,
-    /* Adds PEER_SETTLED (base_node/replica/settled_index.h). Unlike most features it does not wait for the cluster
-     * version: two nodes use it as soon as both support it. */
-    FEATURE_SETTLED_INDEX = 7,
     /* FLUSHDB, SCAN and similar commands distinguish databases, and CACHE_ENTRY_CLEAR can clear a single one. */
     FEATURE_DATABASES = 6,
     FEATURE_SCRIPTS = 6,          /* Adds Lua scripts (CACHE_MULTI_SCRIPT). */
@@ -34,9 +24,7 @@ enum {
     /* Large cache values are stored in parts. Adds CACHE_ENTRY_PART, CACHE_MULTI_ONE and placeholders for such values
      * in items. */
     FEATURE_LARGE_VALUES = 6,
-    FEATURE_AWAIT_STREAM = 6,   /* A blocking XREAD can wait at a group for a stream that does not exist yet. */
     FEATURE_SCOPED_IDS = 7,     /* IDEM ids and message IDs are scoped to their user (state_machine/idem.h). */
-    FEATURE_VERIFY_HOLDER = 7,  /* Adds LOCK_Q_VERIFY, the query for LOCK.VERIFY. */
     FEATURE_RESET_FENCE = 7,    /* Adds CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE. */
     FEATURE_DIRECTORY_COST = 7, /* The leader's record of which nodes cache which keys counts against CACHE_MEMORY. */
     /* Replicas compare their state digests (base_node/replica/divergence.h), and peers compare their script engines. */
@@ -78,8 +66,6 @@ enum {
     FEATURE_STREAM_PIPELINES = 9,
     /* Adds HyperLogLog, GEO, DUMP and RESTORE, and completes the other commands of Redis 7.4. */
     FEATURE_REDIS_7_4 = 9,
-    /* A Raft leader reads keys and streams under its cache lease, and runs writes that change nothing as reads. */
-    FEATURE_LEASE_READS = 9,
     FEATURE_DETACHED_STRINGS = 9, /* Long strings are changed in place, and have another digest (string_block.h). */
     /* A Raft leader attaches the pops of waiting clients to the batch that may bring their elements. */
     FEATURE_ATTACHED_POPS = 9,
@@ -87,15 +73,12 @@ enum {
     /* A pause extends a deadline once, instead of stopping log time (docs/internals/long-commands.md). */
     FEATURE_BOUNDED_PAUSES = 10,
     FEATURE_SCRIPT_SEEDS = 10, /* A unit carries the seed of its scripts' random numbers (SCRIPT_INFO_SEED). */
-    /* Adds ADMIN_LINKS and ADMIN_REPLACED_DISK. Two nodes use them as soon as both support this version. */
-    FEATURE_FAULT_REPORTS = 10,
     /* A scan visits only its own database, and FLUSHDB replaces the table of a large one. */
     FEATURE_DATABASE_TABLES = 10,
     FEATURE_SCRIPT_FENCES = 10,  /* A script's QUEUE.PUBLISH checks its FENCE option. */
     FEATURE_STREAM_CURSORS = 10, /* An XREAD that the engine hands back has a cursor for each stream. */
     /* Members admit gateways, and the engine keeps the replies for a quiet node longer than those for busy ones. */
     FEATURE_GATEWAYS = 10,
-    FEATURE_WRITE_CHAINS = 10, /* Every leader refuses the writes behind one that it has refused (write_order.h). */
     /* Consumer groups share the records of delayed messages, ORDERED keys have digests, a last redelivery is made
      * alone, and QUEUE_OP_CONTROL and QUEUE_OP_MEMORY exist. */
     FEATURE_QUEUE_CONTROL = 10,
@@ -106,23 +89,16 @@ enum {
     FEATURE_SEMAPHORES = 10,     /* LOCK.ACQUIRE takes PERMITS, and a reentrant one can lengthen the TTL. */
     FEATURE_SCRIPT_NUMSUB = 10,  /* Scripts may call PUBSUB NUMSUB and SHARDNUMSUB. */
     FEATURE_WHOLE_SCANS = 10,    /* One call scans a collection that Redis would store as a listpack or intset. */
-    FEATURE_ARCHIVE = 10,        /* Replicas hold their logs for an archive, and serve entries and marks to it. */
     FEATURE_SWITCH = 10,         /* A cluster can be sealed for a switch, and a promoted one can pause lock grants. */
-    FEATURE_RESHARDING = 10,     /* The creation settings may assign the slots of database 0 to groups. */
     FEATURE_SCRIPT_CONTROL = 10, /* Scripts can be denied, and the work ceiling can be set at run time. */
     FEATURE_DATABASE_RULES = 10, /* Access rules can confine a user to databases. */
     FEATURE_KEPT_PLACES = 10,    /* A lock's waiter regains its place when its node returns from a silence. */
-    FEATURE_REPORTED_WAITS = 10, /* A lock's waiter is notified when it has its place (FORWARD_WAITING). */
-    FEATURE_PBFT_CLOCKS = 10,    /* PBFT nodes sample each other's wall clocks (wall_clock.h). */
     /* Seeks, new consumer groups and retention agree on which messages are stored (docs/internals/queue.md). */
     FEATURE_STORED_MESSAGES = 11,
     FEATURE_UNIQUE_RECEIPTS = 11,   /* A new partition derives its delivery numbers from its topic's ID. */
-    FEATURE_RELAY = 11,             /* Links have flow control, and members relay those of gateways. */
     FEATURE_DEAD_LETTER_ORDER = 11, /* Dead letters are listed, redriven and discarded in one order, or by ID. */
     FEATURE_REDRIVE_ORDER = 11,     /* A redriven message goes before the undelivered ones of its ORDERED key. */
     FEATURE_SIZED_CLAIMS = 11,      /* Every claim takes only the messages that its reply can hold. */
-    FEATURE_REPORTED_READERS = 11,  /* Every leader reports that the query of a blocked XREAD waits. */
-    FEATURE_ARCHIVE_REGISTRY = 11,  /* Members exchange what they know about archives, and store it in KNOWN. */
     FEATURE_KEPT_WAITS = 11,        /* A waiter that regains its place also keeps the end of its WAIT. */
     FEATURE_RESTORED_HOLDERS = 11,  /* During a lock pause, a holder can re-enter and convert its lock. */
     FEATURE_BOUND_REENTRY = 11,     /* An owner does not re-enter a lock that is bound to another session. */
@@ -138,16 +114,13 @@ enum {
     FEATURE_OVERDRAFT = 12,
     FEATURE_BOUNDED_ENTRIES = 12, /* What one entry makes a replica allocate is bounded by the group's ceiling. */
     FEATURE_USER_CREATIONS = 12,  /* A new user's line says which creation of that name it is (access_table.h). */
-    FEATURE_GATEWAY_METRICS = 12, /* Gateways pass their metrics to the members (gateway_metrics.h). */
     FEATURE_PLACEMENT = 12,       /* A topic either lives in one Raft group with its database, or is spread. */
     /* A retry queues up behind the ready messages, keeps its last error, and can be promoted (queue_retries.h). */
     FEATURE_RETRY_ORDER = 12,
     FEATURE_TIMED_PAUSES = 12, /* QUEUE.PAUSE has the option FOR. */
     FEATURE_PUBLISH_NX = 12,   /* QUEUE.PUBLISH has the options NX and NONCE. */
-    FEATURE_BACKOFF_ROOM = 12, /* The default of BACKOFFMAX grows with BACKOFF. */
     /* Under Raft, a client's units may depend on an earlier batch (STEP_AFTER), and a unit may release a lock. */
     FEATURE_OVERLAPPING_BATCHES = 12,
-    FEATURE_SERVED_NOTICE = 12, /* PBFT peers understand SERVED (foreign_waiters.h). */
     /* A message that is given back counts as overtaken even if its claim had messages with keys, or skipped some. */
     FEATURE_ORDERED_RETURNS = 12,
     /* The memory for a group's pop records follows SCRIPT_MEMORY (request_memory.h). */

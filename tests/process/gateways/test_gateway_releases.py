@@ -103,3 +103,4 @@ def test_the_cluster_version_waits_for_an_old_gateway() -> None:
             wait_for('the version to rise', lambda: try_upgrade(member) == 'OK', 60)
         refused = cluster.start_gateway(old, **SECRET)
         wait_for('the refusal', lambda: 'upgrade the gateway' in refused.log())
+        assert member.refused('forward') == 0

@@ -96,6 +96,9 @@ void cluster_version_note_acl(struct node *n, uint64_t acl_version)
 
 void cluster_version_send(struct node *n, struct node_peer *p)
 {
+    if (n->opt.is_gateway) {
+        return; /* Members accept this report only from each other. */
+    }
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, ADMIN_VERSION);
