@@ -74,6 +74,18 @@ def test_a_lost_member_is_excused_and_follows_when_it_returns():
         assert say(third, 'GET', 'k') == 'v'
 
 
+def test_a_member_is_excused_only_once_its_older_release_has_stopped():
+    with old_cluster() as cluster:
+        first, second, third = cluster.nodes
+        third.start(released(LAST_RELEASE))
+        first.env.update(IMPATIENT, UPGRADE_WITHOUT='n3')
+        first.start()
+        wait_refusing(first, 'an older release runs on n3')
+        stop(third)
+        second.start()
+        cluster.wait_ready([first, second])
+
+
 def test_an_empty_node_replaces_a_lost_disk():
     with old_cluster() as cluster:
         os.rename(cluster.nodes[2].data, cluster.nodes[2].data + '.lost')

@@ -149,11 +149,12 @@ static void broadcast_state(struct node *n)
 }
 
 /* All members have just reported what they support, so the cluster starts with that version, which is stored with the
- * sealed set. Under PBFT the version must come from the log. */
-static void start_at_newest_version(struct node *n)
+ * sealed set. Shares that an older release has restored rise only to the floor, like all its data. Under PBFT the
+ * version must come from the log. */
+static void set_initial_version(struct node *n)
 {
     if (!consensus_is_bft(n->opt.protocol)) {
-        cluster_version_raise(n, cluster_version_supported(n));
+        cluster_version_raise(n, has_restored_share(n) ? CLUSTER_VERSION_FLOOR : cluster_version_supported(n));
     }
 }
 
@@ -366,8 +367,8 @@ static void try_seal(struct node *n)
     if (same && !node_types_can_bootstrap(n, all, count)) {
         warn_too_few_groups(n);
     } else if (same) {
+        set_initial_version(n);
         seal(n, all, count, replication_factor_of(n));
-        start_at_newest_version(n);
     } else {
         warn_missing_members(n, count);
     }

@@ -18,6 +18,7 @@
 #include <stdio.h>
 
 enum { REPEAT_INTERVAL_MS = 1000, WARN_INTERVAL_MS = 10000, NAMES_BYTES_MAX = 120 };
+enum { STOPPED_MS = 3000 }; /* A refused member that has not connected again within this time has stopped. */
 
 bool floor_is_reached(const struct node *n)
 {
@@ -47,7 +48,9 @@ static bool has_old_data(const struct node *n)
 
 bool floor_preserves_directory(const struct node *n)
 {
-    return !floor_is_reached(n) && !n->opt.is_gateway && !n->bootstrap.started_empty;
+    /* An empty PBFT replica passes through the old versions while it fetches the state, and may store them. */
+    return !floor_is_reached(n) && !n->opt.is_gateway &&
+           (floor_is_dormant(n) ? has_old_data(n) : !n->bootstrap.started_empty);
 }
 
 /* The snapshot format of the first version is only read. */
@@ -79,7 +82,8 @@ static enum presence presence_of(struct node *n, const struct node_member *m)
     if (m->id == n->opt.self || (p != NULL && peer_linked(p) && p->version_max > CLUSTER_VERSION_FLOOR)) {
         return MEMBER_PRESENT;
     }
-    if (p != NULL && (p->runs_older_release || (peer_linked(p) && p->version_max == CLUSTER_VERSION_FLOOR))) {
+    bool was_refused = p != NULL && p->runs_older_release && n->now_ms < p->exchange.paused_until_ms + STOPPED_MS;
+    if (was_refused || (p != NULL && peer_linked(p))) {
         return MEMBER_OLDER;
     }
     return floor_skips_member(n, m->name) ? MEMBER_EXCUSED : MEMBER_MISSING;

@@ -72,9 +72,8 @@ void version_reports_enable_formats(const struct node *n, struct node_group *g)
 static bool propose(struct node *n, struct node_group *g, uint8_t code, uint32_t version)
 {
     uint8_t op[2 + sizeof version] = {SERVICE_META, code};
-    uint64_t ticket;
     le32_put(op + 2, version);
-    return group_propose(n, g, slice_of(op, sizeof op), &ticket) == PROPOSE_OK;
+    return group_propose(n, g, slice_of(op, sizeof op), &g->checkpoints->reports.ticket) == PROPOSE_OK;
 }
 
 static uint32_t report_of(const struct node_group *g, node_id_t member)
@@ -177,7 +176,7 @@ static void rise_to_floor(struct node *n, struct node_group *g)
     if (has_reported || is_founder(n, g)) {
         report(n, g);
     }
-    if (n->now_ms < v->check_ms || g->ticket < g->ticket_proposed) {
+    if (n->now_ms < v->check_ms || g->ticket < v->ticket) {
         return;
     }
     v->check_ms = n->now_ms + CHECK_INTERVAL_MS;
@@ -190,8 +189,16 @@ static void rise_to_floor(struct node *n, struct node_group *g)
 
 void version_reports_propose(struct node *n, struct node_group *g)
 {
-    if (g->disk_lost && g->checkpoints->history.n_members == 0) {
-        return; /* A node with a replaced disk cannot tell yet whether its cluster is new. */
+    struct version_reports *v = &g->checkpoints->reports;
+    bool has_past = g->disk_lost || (n->cluster_version > n->faults->first_version && n->meta.first_index == 0);
+    if (has_past && g->checkpoints->history.n_members == 0) {
+        return; /* Until the earlier reports have been fetched or replayed, the cluster would look new. */
+    }
+    if (v->origin != n->origin) {
+        /* The protocol drops its outstanding proposals when it changes the origin. */
+        v->origin = n->origin;
+        v->reported = 0;
+        v->ticket = 0;
     }
     if (version_reports_await_snapshot(n)) {
         replace_quorum_entry(n, g);

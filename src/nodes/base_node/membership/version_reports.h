@@ -9,9 +9,10 @@
 
 /* A replica's own progress in reporting. None of it is replicated or stored. */
 struct version_reports {
-    uint32_t reported;    /* The version that this process last reported, or 0. */
-    uint64_t reported_ms; /* The time of that report. */
-    uint64_t check_ms;    /* The earliest time at which a node below the floor checks again whether it may rise. */
+    uint64_t origin, ticket; /* These identify the last proposal that this node made about versions. */
+    uint32_t reported;       /* The version that this process last reported, or 0. */
+    uint64_t reported_ms;    /* The time of that report. */
+    uint64_t check_ms;       /* The earliest time at which a node below the floor checks again whether it may rise. */
     /* The version that the newest applied CLUSTER.UPGRADE asks for, and the Unix time at which that request expires. */
     uint32_t requested;
     uint64_t requested_until_ms;
