@@ -1,8 +1,7 @@
 /* Chooses the keyspace layout of a new cluster, and lets an empty node learn that of an existing one.
  *
- * The layout is part of the cluster key in HELLO. An empty node starts out sharded.
- * It switches to single when all members
- * accept that for a new cluster, or when members of an existing cluster show it in their HELLO.
+ * The layout is part of the cluster key in HELLO. An empty node starts out sharded. It switches to single when all
+ * members accept that for a new cluster, or when members of an existing cluster show it in their HELLO.
  *
  * Invariants:
  * - A node changes its layout only while it has no replica and knows no cluster. It has routed no name by then,

@@ -1,9 +1,8 @@
 /* Computes which nodes host each group, and moves a group there one server at a time.
  *
- * Each group's replica set is the balanced one that is closest to the recorded placement (placement_record.h).
- * The group's leader changes the configuration towards
- * that set in steps: it adds a learner, waits until the learner has caught up, promotes it, and then removes the
- * surplus replicas (docs/internals/raft.md, "Membership"). */
+ * Each group's replica set is the balanced one that is closest to the recorded placement (placement_record.h). The
+ * group's leader changes the configuration towards that set in steps: it adds a learner, waits until the learner has
+ * caught up, promotes it, and then removes the surplus replicas (docs/internals/raft.md, "Membership"). */
 #include "nodes/base_node/membership/placement.h"
 
 #include "nodes/base_node/members.h"
