@@ -81,7 +81,7 @@ backup:
   size: 50Gi
   className: ""
 
-# A continuous archive, which can be restored to any second. It needs cluster version 10.
+# A continuous archive, which can be restored to any second.
 archive:
   enabled: false
   retain: 7d
