@@ -1,5 +1,5 @@
 /* Tests the readers of the snapshot format of cluster version 1, which nothing writes any more. The files in
- * v1_snapshots/ hold states of the randomized tests, as release 0.10.0 wrote them in that format. */
+ * v1_snapshots/ hold states of the randomized tests, as commit bd4480c1 wrote them in that format. */
 #include "../utils/test.h"
 
 #include "nodes/cache_node/machine/cache_sm.h"
@@ -83,7 +83,7 @@ static bool convert_cache(slice_t old, struct buf *out)
 static const struct recording {
     const char *path;
     convert_fn *convert;
-    uint64_t hash; /* of what release 0.10.0 converts it to */
+    uint64_t hash; /* of what that commit converts it to */
 } RECORDINGS[] = {
     {"v1_snapshots/locks.bin", convert_locks, 0xed0e7ab8b1ec2b9d},
     {"v1_snapshots/queue.bin", convert_queue, 0x731f54e32b152694},

@@ -15,7 +15,7 @@ struct reply_format cache_reply_format(bool query, slice_t request);
  * it before the home invalidates them. */
 void cache_put_copy_count(struct buf *out, struct home *home, slice_t op);
 
-/* Returns that number as a RESP integer. It is 0 if the result has none, as under PBFT or from release 0.8.0. */
+/* Returns that number as a RESP integer. It is 0 if the result has none, as under PBFT. */
 slice_t cache_get_copy_count(slice_t result);
 
 #endif

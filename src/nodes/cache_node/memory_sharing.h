@@ -11,7 +11,7 @@ struct cache_msg;
 /* A follower's latest statement of how much memory its node uses for everything except one group. */
 struct memory_report {
     uint64_t others_bytes, others_evictable; /* as in struct memory_view */
-    uint64_t capacity;                       /* its memory_sharing_capacity(); 0 from an older release */
+    uint64_t capacity;                       /* its memory_sharing_capacity() */
     uint64_t valid_until_ms;
     struct node_memory node;
 };

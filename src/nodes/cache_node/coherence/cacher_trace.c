@@ -44,7 +44,7 @@ static void trace_owned(struct cacher *c, const struct line *l, enum mesi_state 
 }
 
 /* Returns the name of the bus transaction that caused the invalidation `m`. The group's leader encodes it in the
- * message's version field. Older releases do not, so their invalidations are shown as BusRdX. */
+ * message's version field. */
 static const char *invalidating_transaction(const struct cache_msg *m)
 {
     return m->version == CACHE_INV_UPGR ? "BusUpgr" : "BusRdX";
