@@ -32,12 +32,12 @@ def continue_to_work(cluster, stages, path):
     read_after_the_upgrade(cluster, stages[-1])
 
 
-@traits(tier='extended')
 def test_groups_that_were_idle_during_an_upgrade():
     for path in paths_of('idle_groups'):
         converse(path)
 
 
+@traits(tier='extended')
 def test_idle_groups_under_leaders_of_both_releases():
     for path in paths_of('idle_groups'):
         for leader in range(2):
