@@ -76,6 +76,7 @@ def test_all_types_of_keys():
     hold_conversations('engine')
 
 
+@traits(long_timeout=True)
 def test_all_types_of_keys_under_pbft():
     hold_conversations('engine_pbft')
 
@@ -98,6 +99,7 @@ def test_a_replay_keeps_the_pauses_of_its_version():
     hold_conversations('pauses')
 
 
+@traits(long_timeout=True)
 def test_a_replay_keeps_the_pauses_of_its_version_under_pbft():
     hold_conversations('pauses_pbft')
 
