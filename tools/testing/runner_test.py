@@ -83,7 +83,7 @@ class Selection(unittest.TestCase):
     def test_ci_tests_the_main_claims_and_upgrades_only_from_the_last_release(self):
         tests = {test for step, _ in selected_by_ci() if step.name == 'process' for test in step.tests()}
         self.assertLessEqual({'test_gateway_job_queues.test_bullmq', 'test_upgrade.test_upgrade_from_version_12'}, tests)
-        self.assertLessEqual({f'test_library_releases.test_the_libraries_work_at_cluster_version_{version}' for version in (11, 12)}, tests)
+        self.assertIn('test_library_releases.test_the_libraries_work_with_the_last_release', tests)
         self.assertEqual(sum(test.startswith('test_unwell_node.test_a_leader') for test in tests), 2)
         self.assertNotIn('test_upgrade_layouts.test_three_node_types', tests)
         self.assertLessEqual(tests, set(steps.Processes('', '--tier full').tests()))
