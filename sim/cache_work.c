@@ -304,7 +304,7 @@ static void act(struct sim *s, struct sim_client *c)
         scratch(s, c);
     } else if (r < 985) {
         wait_for(s, c, ask_new(s, c, CSIM_FORM_INVALIDATE, (uint32_t)prng_below(&c->prng, CSIM_SCRATCH_AT)));
-    } else if (r < (s->cache->databases ? 987 : 997)) {
+    } else if (r < (s->cache->databases ? 987 : 997) || s->old_data != NULL) { /* The old keys must stay. */
         wait_for(s, c, ask_new(s, c, CSIM_FORM_FLUSH, 0));
     } else {
         wait_for(s, c, several_new(s, c, CSIM_FORM_FLUSHALL, CSIM_CLEAR, 0, CSIM_KEYS));

@@ -5,12 +5,14 @@
  * comparing them. One canonical history per group holds what was applied first at each index. */
 #include "checks/check_lost_messages.h"
 #include "checks/check_queue_disk.h"
+#include "scenarios/old_data_scenario.h"
 #include "sim_cache.h"
 
 #include "communication/peer_codec.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "storage/log_codec.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 #include <stdio.h>
@@ -89,6 +91,22 @@ static uint64_t *chain_of(struct sim *s, uint32_t group, uint64_t index, uint64_
         chains_grow(c);
     }
     return chain_slot(c, index, term);
+}
+
+void agreement_decode_history(struct sim *s, uint32_t group, struct reader *r)
+{
+    struct canon_group *c = &s->canon[group];
+    c->count = c->cap = reader_u64(r);
+    c->entries = xcalloc(c->cap, sizeof *c->entries);
+    for (uint64_t i = 0; i < c->count; i++) {
+        struct canon_entry *e = &c->entries[i];
+        e->term = reader_u64(r);
+        e->commit_term = reader_u64(r);
+        e->hash = reader_u64(r);
+        e->digest = reader_u64(r);
+        e->snapshot = reader_u64(r);
+        *chain_of(s, group, i + 1, e->term) = reader_u64(r);
+    }
 }
 
 static uint64_t model_last(const struct durable_group *d)
@@ -480,7 +498,7 @@ void agreement_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t
         } else if (was->planted || now.planted) {
             now.commit_term = was->commit_term;
             *was = was->planted ? now : *was;
-        } else if (was->digest != now.digest || was->state != now.state) {
+        } else if (was->digest != now.digest || (was->state != 0 && was->state != now.state)) {
             sim_fail(s, "R5/K12: n%u group %u has another state after index %llu", n->index + 1, group, (unsigned long long)index);
         } else if (now.snapshot != 0 && was->snapshot != now.snapshot) {
             sim_fail(s, "R5/K12: n%u group %u would write another snapshot at index %llu", n->index + 1, group, (unsigned long long)index);
@@ -500,6 +518,7 @@ void agreement_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t
     now.commit_term = st.term;
     c->entries[c->count++] = now;
     sim_mix(s, now.hash ^ index);
+    old_data_check_entry(s, n, group, index, term_facts(s, group, term)->leader_us);
     lock_check_entry(s, n, group, index, payload, term_facts(s, group, term)->leader_us);
 }
 

@@ -3,6 +3,7 @@
  * Every reply is read to its end; one that does not parse, comes unasked, or says what no such request can be told fails the seed. */
 #include "checks/check_visibility.h"
 #include "faults/operators.h"
+#include "scenarios/old_data_scenario.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "workloads/fill_workload.h"
@@ -362,6 +363,9 @@ static void answered(struct sim *s, struct sim_client *c, uint64_t op, slice_t r
     if (!resp_next(&r, &v)) {
         surprise(s, o, reply);
         return;
+    }
+    if (v.type != RT_ERROR && o->kind != OP_PING && o->kind != OP_HELLO) {
+        old_data_check_served(s, o->node);
     }
     if (o->kind == OP_KEYSPACE) {
         *(v.type == RT_ERROR ? &s->r->answers_error : &s->r->answers_ok) += 1;

@@ -64,6 +64,7 @@ sim_files = files(
   'scenarios/failover_scenario.c',
   'scenarios/gateways_scenario.c',
   'scenarios/node_types_scenario.c',
+  'scenarios/old_data_scenario.c',
   'scenarios/upgrade_scenario.c',
   'scenarios/zones_scenario.c',
   'sim_disk.c',

@@ -6,6 +6,7 @@
  *
  * Invariants: X1 without frame faults, an end sees a prefix of what the other sent, in order. X2 a damaged frame is refused. X3 a
  * frame never reaches another life of a node than the one that its link belongs to. */
+#include "scenarios/old_data_scenario.h"
 #include "sim_internal.h"
 #include "unwell/unwell.h"
 
@@ -286,6 +287,7 @@ static void give_frame(struct sim *s, struct sim_node *n, struct packet *p)
     if (l == NULL || !l->up[end] || !l->told[end] || l->life[end] != n->life) {
         return; /* closed by this end */
     }
+    old_data_on_frame(s, n, l->node[1 - end]);
     bool damaged = false;
     if (chance(s, FAULT_NET_CORRUPT)) {
         fire(s, FAULT_NET_CORRUPT);

@@ -152,6 +152,7 @@ struct sim_options {
     bool spread;           /* Topics are spread over the groups. Otherwise a third of the seeds colocate them. */
     bool gateways;         /* Clients also connect through gateways (gateways_scenario.h). */
     bool recovery;         /* Faults also strike during starts and transfers (recovery_faults.h). */
+    const char *old_data;  /* The folder with the images on which the nodes start (old_data_scenario.h), or NULL. */
     bool lite;             /* fewer clients, groups and requests: for many seeds */
     bool trace;            /* keep the last lines */
     bool verbose;          /* print every line as it happens */

@@ -342,6 +342,7 @@ struct sim {
     struct sim_queue *queue;   /* sim_queue.h */
     struct sim_cache *cache;   /* sim_cache.h */
     struct sim_keys *keys;     /* check_keyspace.h */
+    struct old_data *old_data; /* This is NULL without --old-data. */
     struct operators *operators; /* operators.h */
     struct {
         uint64_t asked, done, changed; /* transfers that were sent, acknowledged, stopped by a WATCH (bank_workload.c) */
@@ -558,6 +559,8 @@ void upgrade_step(struct sim *s);
 /* check_agreement.c */
 void agreement_check_init(struct sim *s);
 void agreement_check_fini(struct sim *s);
+/* Makes the history in an image (tests/sim/images/README.md) the canonical one of a group that has none yet. */
+void agreement_decode_history(struct sim *s, uint32_t group, struct reader *r);
 void agreement_check_frame(struct sim *s, struct sim_node *n, slice_t frame);
 void agreement_check_durable(struct sim *s, struct sim_node *n, slice_t records);
 void agreement_check_records(struct sim *s, struct sim_node *n, slice_t records);

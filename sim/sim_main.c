@@ -101,7 +101,7 @@ static void print_usage(FILE *f)
     fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace|collections|replies] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...] [--keyspace single|sharded] [--spread] [--scenario NAME]\n"
-          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways]\n"
+          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways] [--old-data FOLDER]\n"
           "                   [--unwell any|slow-cpu|full-disk|slow-disk|lossy-link|one-way-link|crash-loop|wrong-clock|former-disk|lies]\n"
           "                   [--twice] [--canary NAME] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
@@ -220,6 +220,8 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     } else if (strcmp(a, "--partitions") == 0) {
         c->o.partitions = (uint32_t)strtoul(v, NULL, 10);
         return c->o.partitions <= SIM_PARTITIONS_MAX ? NULL : "--partitions takes up to 100000";
+    } else if (strcmp(a, "--old-data") == 0) {
+        c->o.old_data = v;
     } else if (strcmp(a, "--work") == 0) {
         return take_work(c, v);
     } else if (strcmp(a, "--scenario") == 0) {
@@ -323,6 +325,10 @@ static const char *parse(struct command *c, int argc, char **argv)
     }
     if (c->o.gateways && (consensus_is_bft(c->o.protocol) || c->o.nodes > SIM_SMALL_NODES_MAX || c->o.costs)) {
         return "--gateways needs Raft on up to 9 nodes, and no --costs";
+    }
+    bool shapes_cluster = c->o.nodes != 0 || c->o.groups != 0 || c->o.types || c->o.gateways || c->o.acts != 0;
+    if (c->o.old_data != NULL && (shapes_cluster || c->o.unwell != UNWELL_NONE || c->o.diverge != DIVERGE_NOBODY || c->o.work == SIM_WORK_REPLIES)) {
+        return "--old-data takes none of --nodes, --groups, --types, --gateways, --operators, --unwell, --diverge and --work replies";
     }
     if (c->o.recovery && (c->o.costs || c->o.unwell != UNWELL_NONE || c->o.diverge != DIVERGE_NOBODY)) {
         return "--recovery takes none of --costs, --unwell and --diverge";

@@ -9,6 +9,7 @@
 #include "faults/operators.h"
 #include "replies/greedy_forms.h"
 #include "scenarios/gateways_scenario.h"
+#include "scenarios/old_data_scenario.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "unwell/unwell.h"
@@ -276,6 +277,7 @@ void sim_node_give(struct sim *s, struct sim_node *n, struct event *ev)
     succession_check_step(s, n, before);
     s->applying = NULL;
     cache_check_step(s, n);
+    old_data_on_step(s, n);
     if (ev->type != EV_TURN_END && !n->turn_pending) {
         n->turn_pending = true;
         sim_at(s, s->now_us + prng_range(&s->prng, TURN_US_MIN, TURN_US_MAX), SIM_TURN, n->index, 0, 0, NULL);

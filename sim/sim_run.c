@@ -2,6 +2,7 @@
 #include "checks/check_queue_disk.h"
 #include "checks/check_placement.h"
 #include "scenarios/gateways_scenario.h"
+#include "scenarios/old_data_scenario.h"
 #include "faults/operators.h"
 #include "faults/recovery_faults.h"
 #include "replies/replies.h"
@@ -148,6 +149,9 @@ uint64_t sim_faults_off(const struct sim_options *o)
     if (o->work == SIM_WORK_REPLIES) { /* Pipelined publishes, settlements and lock commands rely on TCP's order. */
         unasked |= (1ull << FAULT_NET_LOSS | 1ull << FAULT_NET_DUP | 1ull << FAULT_NET_REORDER) & ~o->faults_on;
     }
+    if (o->old_data != NULL) { /* The version must stay at the floor, and wrong clocks could expire the old locks. */
+        unasked |= 1ull << FAULT_OP_UPGRADE | 1ull << FAULT_OP_REMOVE | 1ull << FAULT_CLOCK_WALL;
+    }
     return o->faults_off | unasked | older | client_faults_lacking(o->work) | (consensus_is_bft(o->protocol) ? members : 0);
 }
 
@@ -175,6 +179,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     s->now_us = 1000;
     s->first_term = draw_first_term(o->seed);
     draw_shape(s);
+    old_data_shape(s);
     unwell_open(s);
     divergence_shape(s);
     shape_for_doubts(s);
@@ -205,8 +210,11 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
         }
         agreement_check_forget(&s->nodes[i]);
         s->nodes[i].starting = true;
-        sim_at(s, s->now_us + prng_below(&s->prng, 200000), SIM_START, i, 0, 0, NULL);
+        if (s->old_data == NULL) {
+            sim_at(s, s->now_us + prng_below(&s->prng, 200000), SIM_START, i, 0, 0, NULL);
+        }
     }
+    old_data_start(s);
     gateways_start(s);
     faults_schedule(s);
     clients_start(s);
@@ -234,6 +242,7 @@ static void sim_close(struct sim *s)
         sim_node_unmake(&s->nodes[sim_process(s, i)]);
     }
     unwell_close(s);
+    old_data_close(s);
     clients_fini(s);
     operators_close(s);
     queue_sim_close(s);
@@ -341,6 +350,8 @@ void sim_run(const struct sim_options *o, struct sim_result *out)
     }
     if (replies_on(s)) {
         replies_run(s);
+    } else if (s->old_data != NULL) {
+        old_data_run(s, s->o.seconds * 1000000ull);
     } else if (!s->o.costs && s->unwell == NULL) {
         sim_run_until(s, s->o.seconds * 1000000ull);
     }
@@ -353,6 +364,9 @@ void sim_run(const struct sim_options *o, struct sim_result *out)
     }
     if (!s->failed) {
         phase_two(s);
+    }
+    if (!s->failed) {
+        old_data_check_end(s);
     }
     divergence_check_end(s);
     if (!s->failed) {

@@ -52,6 +52,21 @@ struct sim_storage *sim_storage_copy(const struct sim_storage *m)
     return sim_storage_of(files_mem_clone(m->mem));
 }
 
+void sim_storage_decode(struct sim_storage *m, struct reader *r)
+{
+    const struct files *f = &m->files;
+    for (uint32_t left = reader_u32(r); left > 0; left--) {
+        slice_t name = reader_bytes(r), content = reader_bytes(r);
+        char path[NAME_MAX + 1];
+        snprintf(path, sizeof path, "%.*s", (int)name.len, (const char *)name.ptr);
+        int fd = f->open(f->ctx, path, true);
+        f->pwrite(f->ctx, fd, content.ptr, content.len, 0);
+        f->sync(f->ctx, fd);
+        f->close(f->ctx, fd);
+    }
+    f->sync_dir(f->ctx);
+}
+
 void sim_storage_free(struct sim_storage *m)
 {
     files_mem_free(m->mem);

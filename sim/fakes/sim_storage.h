@@ -12,6 +12,8 @@ struct sim_storage;
 struct sim_storage *sim_storage_new(void);
 /* Returns a new disk with the same contents as `m`, but without its injected faults. */
 struct sim_storage *sim_storage_copy(const struct sim_storage *m);
+/* Writes the files of one disk in an image (tests/sim/images/README.md) to an empty disk, and syncs them. */
+void sim_storage_decode(struct sim_storage *m, struct reader *r);
 /* Frees the disk and its files. */
 void sim_storage_free(struct sim_storage *m);
 /* Returns the location at which a store opens this disk. It is valid until `m` is freed. */

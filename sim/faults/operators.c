@@ -173,7 +173,7 @@ bool operators_settled(struct sim *s, char *why, size_t size)
 
 bool operators_need_all(const struct sim *s)
 {
-    return s->has_node_types || operators_busy(s);
+    return s->has_node_types || s->old_data != NULL || operators_busy(s);
 }
 
 bool operators_busy(const struct sim *s)

@@ -91,7 +91,7 @@ bool operators_busy(const struct sim *s);
 /* Returns true while groups are shrinking in a way that they must survive together with the loss of a disk. */
 bool operators_shrinking(const struct sim *s);
 /* Returns true if the run can finish only with every node up, so that no fault may stop one permanently. For example, a
- * change of the replication factor waits until every member is running the newest release. */
+ * raise of older data waits for every member. */
 bool operators_need_all(const struct sim *s);
 /* Returns true if every group has its intended replicas and no step is left. Otherwise writes the reason to `why`. */
 bool operators_settled(struct sim *s, char *why, size_t size);

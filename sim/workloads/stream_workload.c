@@ -204,7 +204,9 @@ static enum form random_form(struct sim_client *c)
 static uint64_t random_request(struct sim *s, struct sim_client *c, uint32_t pair)
 {
     uint32_t key = 2 * pair + (uint32_t)prng_below(&c->prng, 2);
-    return new_request(s, c, random_form(c), key);
+    enum form form = random_form(c);
+    /* FLUSHALL would delete the keys that a run on older data checks. */
+    return new_request(s, c, form == FORM_CLEAR && s->old_data != NULL ? FORM_DEL : form, key);
 }
 
 /* Sends one random command, or sometimes a pipeline of two or three, whose commands must take effect in order. */

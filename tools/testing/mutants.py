@@ -112,6 +112,8 @@ WHAT = {
     'F6': 'the log is never cut while a group is idle',
     'F7': 'what makes room on a full disk does not start the clean-up',
     'F9': 'the 64th name in the life of a cluster is an assertion',
+    'FLOOR_ENTRY': 'a leader serves a group that is below the floor version',
+    'FLOOR_WAIT': 'a node raises old data without waiting for the other members',
     'F14': 'an old copy of a directory is let in',
     'K12': 'a lock without a TTL gets the one that each replica is set to',
     'I34_ANSWER': 'an answer of a peer is read whatever its form',

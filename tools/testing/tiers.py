@@ -12,6 +12,7 @@ LAST_RELEASE = 'd033241'
 # With all kinds of fault at once, a cluster of this size would hardly get to serve a request.
 LARGE_CLUSTER = ('--nodes 50 --groups 100 --partitions 10000 --clients 32 --work both --seconds 10 --ample --operators add,remove '
                  '--only crash,power_node,net_partition,net_isolate,pause,shutdown,client_retry,client_dies')
+OLD_DATA = '--old-data tests/sim/images --seconds 15'
 # The simulator's options, and the number of seeds in each tier. From 500 seeds on, it also checks that every kind of fault has occurred.
 SEED_COLUMNS = ('quick', 'default', 'extended', 'full', 'asan', 'long')
 SEEDS = {
@@ -23,6 +24,10 @@ SEEDS = {
     'simulator-keyspace-pbft':     ('--work keyspace --consensus pbft', (1, 2, 2, 80, 5, 3000)),
     'simulator-keyspace-upgrade':  ('--work keyspace --on op_upgrade', (0, 1, 5, 100, 6, 5000)),
     'simulator-queues-upgrade':    ('--work queues --on op_upgrade', (0, 1, 4, 100, 6, 5000)),
+    'simulator-old-data':          (f'{OLD_DATA} --work all',          (0, 12, 12, 240, 12, 6000)),
+    'simulator-old-data-pbft':     (f'{OLD_DATA} --work all --consensus pbft', (0, 4, 12, 160, 8, 4000)),
+    'simulator-old-data-keyspace': (f'{OLD_DATA} --work collections',  (0, 0, 4, 60, 4, 2000)),
+    'simulator-old-data-streams':  (f'{OLD_DATA} --work streams',      (0, 0, 4, 60, 4, 2000)),
     'simulator-collections':       ('--work collections',              (2, 3, 6, 300, 20, 12500)),
     'simulator-collections-pbft':  ('--work collections --consensus pbft', (1, 1, 2, 80, 5, 3000)),
     'simulator-collections-upgrade': ('--work collections --on op_upgrade', (0, 1, 5, 100, 6, 5000)),
