@@ -141,7 +141,8 @@ static void replace_quorum_entry(struct node *n, struct node_group *g)
     const struct history *h = &g->checkpoints->history;
     bool is_agreed = h->agreed.index >= v->quorum_index;
     uint64_t ticket;
-    if (is_agreed && !g->snap.making) {
+    /* The next snapshot may begin as soon as one is stored, so the group need never be without one in progress. */
+    if (is_agreed && (g->snapshot_index >= v->quorum_index || !g->snap.making)) {
         v->quorum_index = 0;
         cluster_version_raise(n, g->cluster_version);
         group_touch(n, g);
