@@ -364,7 +364,7 @@ static void answered(struct sim *s, struct sim_client *c, uint64_t op, slice_t r
         surprise(s, o, reply);
         return;
     }
-    if (v.type != RT_ERROR && o->kind != OP_PING && o->kind != OP_HELLO) {
+    if (v.type != RT_ERROR && o->kind != OP_PING && o->kind != OP_HELLO && o->kind != OP_KEYSPACE) {
         old_data_check_served(s, o->node);
     }
     if (o->kind == OP_KEYSPACE) {

@@ -5,7 +5,7 @@
  * OD-wait: until a node has heard from all members that UPGRADE_WITHOUT does not name, or another node has reached the
  *   floor, it does not reach the floor. Under Raft it stores nothing either, and so neither votes nor appends.
  * OD-propose: below the floor, nodes propose no operation, except for PBFT's reports and votes.
- * OD-serve: a node below the floor executes no client's command.
+ * OD-serve: a node below the floor executes no client's command, and no replica below it is ready to serve.
  * OD-kept: every write that was acknowledged before the upgrade can be read.
  * OD-floor: in the end, all nodes and replicas are at exactly the floor version. */
 #include "scenarios/old_data_scenario.h"
@@ -24,7 +24,9 @@
 
 enum {
     /* The images have these cluster versions. The last one of Raft has idle groups that are older. */
+    RAFT_IMAGE_FIRST = 1,
     RAFT_IMAGE_LAST = 12,
+    PBFT_IMAGE_FIRST = 4,
     PBFT_IMAGE_LAST = 11,
     IMAGE_BYTES_MAX = 1 << 20,
     READS_MAX = 256,
@@ -78,7 +80,7 @@ void old_data_shape(struct sim *s)
     }
     struct old_data *d = s->old_data = xcalloc(1, sizeof *d);
     bool is_bft = consensus_is_bft(s->o.protocol);
-    uint32_t first = is_bft ? FEATURE_BFT : CLUSTER_VERSION_FIRST, last = is_bft ? PBFT_IMAGE_LAST : RAFT_IMAGE_LAST;
+    uint32_t first = is_bft ? PBFT_IMAGE_FIRST : RAFT_IMAGE_FIRST, last = is_bft ? PBFT_IMAGE_LAST : RAFT_IMAGE_LAST;
     /* Under PBFT the even seeds have a Byzantine node, so two consecutive seeds share an image. */
     d->version = first + (uint32_t)(s->o.seed / (is_bft ? 2 : 1) % (last - first + 1));
     read_image(d, s->o.old_data, is_bft ? "pbft" : "raft");
@@ -194,7 +196,15 @@ static void strike(struct sim *s, struct sim_node *n)
 void old_data_on_step(struct sim *s, struct sim_node *n)
 {
     struct old_data *d = s->old_data;
-    if (d == NULL || (d->raised >> n->index & 1)) {
+    if (d == NULL) {
+        return;
+    }
+    for (const struct node_group *g = n->node->groups; g < n->node->groups + s->n_groups; g++) {
+        if (g->ready && g->cluster_version < CLUSTER_VERSION_FLOOR) {
+            sim_fail(s, "OD-serve: group %u is ready at n%u with version %u", g->id, n->index + 1, g->cluster_version);
+        }
+    }
+    if (d->raised >> n->index & 1) {
         return;
     }
     bool is_raised = node_cluster_version(n->node) >= CLUSTER_VERSION_FLOOR;

@@ -3,6 +3,7 @@
 #include "checks/check_keyspace.h"
 #include "scenarios/gateways_scenario.h"
 
+#include "scenarios/old_data_scenario.h"
 #include "sim_cache.h"
 
 #include "nodes/cache_node/cache_sim_probes.h"
@@ -334,6 +335,9 @@ void keyspace_on_reply(struct sim *s, struct sim_op *o, slice_t reply)
     bool lacks_key = q->form == REQUEST_SINGLE && q->commands[0].verb == VERB_RENAME && word == ERROR_ERR && !cut_short;
     s->keys->is_full |= (word == ERROR_OOM || word == ERROR_EXECABORT) && s->healed && o->client == FEEDER;
     bool lacks_memory = word == ERROR_OOM && executed && q->form == REQUEST_SINGLE;
+    if (!is_error && q->form != REQUEST_FILLER) { /* A filler's reply is that of SELECT, which needs no data. */
+        old_data_check_served(s, o->node);
+    }
     if (!is_error || word == ERROR_WRONGTYPE || lacks_key || lacks_memory) {
         o->status = OP_OK;
         on_result(s, q, reply);
