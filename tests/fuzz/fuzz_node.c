@@ -33,7 +33,7 @@ static void configure(struct node_options *options)
 
 void fuzz_node_start(struct one_node *o, uint32_t members, uint8_t kind)
 {
-    version = kind & NODE_BEFORE_ENGINE ? FEATURE_ENGINE - 1 : CLUSTER_VERSION_NEWEST;
+    version = kind & NODE_AT_FLOOR ? CLUSTER_VERSION_FLOOR : CLUSTER_VERSION_NEWEST;
     one_options = configure;
     one_start_on(o, members, 1, kind & NODE_IS_BFT ? one_bft_protocol() : NULL);
     if ((kind & NODE_IS_BFT) && members == 1) {

@@ -5,7 +5,7 @@
 #include "one_node.h"
 
 /* Bits of the first input byte, which chooses the kind of node. Without them it runs Raft at the newest version. */
-enum { NODE_IS_BFT = 1, NODE_BEFORE_ENGINE = 2 };
+enum { NODE_IS_BFT = 1, NODE_AT_FLOOR = 2 };
 
 /* Starts node 1 of a cluster with one group and little memory for keys. The caller stops it with one_stop. */
 void fuzz_node_start(struct one_node *o, uint32_t members, uint8_t kind);

@@ -191,7 +191,8 @@ spec:
               require_floor() {
                   [ -z "$floor_checked" ] || return 0
                   api GET "$pods_path?labelSelector=app.kubernetes.io/name=$STATEFULSET" || report "waiting: cannot list the pods: $reply" || return
-                  others=$(printf '%s' "$reply" | jq -r --arg image "$1" '.items[]
+                  others=$(printf '%s' "$reply" | jq -r --arg image "$1" --arg revision "${revision:-}" '.items[]
+                      | select(.metadata.labels["controller-revision-hash"] != $revision)
                       | select(any(.status.containerStatuses[]?; .name == "synaxis" and .state.running))
                       | select(any(.spec.containers[]; .name == "synaxis" and .image != $image)) | .metadata.name') || return
                   version=

@@ -193,7 +193,12 @@ void version_reports_propose(struct node *n, struct node_group *g)
     struct version_reports *v = &g->checkpoints->reports;
     bool has_past = g->disk_lost || (n->cluster_version > n->faults->first_version && n->meta.first_index == 0);
     if (has_past && g->checkpoints->history.n_members == 0) {
-        return; /* Until the earlier reports have been fetched or replayed, the cluster would look new. */
+        /* Until the earlier reports have been fetched or replayed, the cluster would look new. A request that changes
+         * nothing starts the view timer, in case the primary that should repeat them is missing. */
+        if (!g->disk_lost && v->ticket == 0 && n->now_ms >= n->started_ms + REQUEST_LIFETIME_MS) {
+            propose(n, g, META_UPGRADE, CLUSTER_VERSION_FLOOR);
+        }
+        return;
     }
     if (v->origin != n->origin) {
         /* The protocol drops its outstanding proposals when it changes the origin. */
