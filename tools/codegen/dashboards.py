@@ -28,8 +28,7 @@ NOT_REPORTED = 'unless on (cluster, namespace, job, instance) synaxis_reports_to
 ALSO_OF_GATEWAYS = {'synaxis_requests_total': NOT_REPORTED, 'synaxis_operation_latency_seconds_bucket': NOT_REPORTED,
                     'synaxis_tls_chain_expiry_timestamp_seconds': NOT_REPORTED, 'synaxis_connections': '',
                     **dict.fromkeys(VIA_GATEWAYS.values(), '')}
-# The recorded series covers gateways of release 0.8.0 too, but appears only when the rules are next evaluated.
-NO_GATEWAYS = 'unless on (cluster, namespace, job, instance) (synaxis_is_gateway == 1 or synaxis:target:gateway)'
+NO_GATEWAYS = 'unless on (cluster, namespace, job, instance) synaxis_is_gateway == 1'
 COLUMNS = 24
 NEUTRAL, GREEN, ORANGE, RED = 'text', 'green', 'orange', 'red'
 UNKNOWN = 'Unknown'

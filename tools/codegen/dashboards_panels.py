@@ -32,7 +32,7 @@ VIA_GATEWAYS = {'synaxis_requests_total': 'synaxis_via_gateway_requests_total',
 
 
 def plus(first: str, second: str) -> str:
-    """Returns the sum of two queries. Nodes of older releases lack the second one."""
+    """Returns the sum of two queries, or only the first if the second has no result."""
     return f'({first} + {second} or {first})'
 
 
@@ -134,13 +134,10 @@ COVERAGE = Panel('Metrics coverage',
                  'While a node does not report, the rates below omit it, and figures that depend on it are unknown or marked as partial.',
                  ((MISSING, ''),), kind='stat', width=24, height=3,
                  words={'0': ('All nodes report', 'green'), '1+': ('Nodes are missing', 'red')})
-# During an upgrade, the nodes of an older release export only the number of stored messages.
-BACKLOG = f'sum(synaxis_queue_backlog{{@}} or on ({CLUSTER}, instance) synaxis_queue_size{{@}})'
-READY_MESSAGES = 'synaxis_queue_group_ready{@} or synaxis_queue_group_lag{@}'  # An older release exports only the lag.
 CONSUMER_GROUP = f'{CLUSTER}, topic, consumer_group'
 GROUP_LEGEND = '{{topic}} / {{consumer_group}}'
 GATEWAY_READS = rate('synaxis_via_gateway_requests_total', of=',operation="cache_read"')
-READS = plus(f"{rate('synaxis_cache_hits_total')} + {rate('synaxis_cache_misses_total')}", GATEWAY_READS)
+READS = f"({rate('synaxis_cache_hits_total')} + {rate('synaxis_cache_misses_total')} + {GATEWAY_READS})"
 HIT_RATIO = f'{rate("synaxis_cache_hits_total")} / {READS}'
 HEALTH = {'0': ('Healthy', 'green'), '1+': ('Unhealthy', 'red')}
 READY = {'0': ('not ready', 'red'), '1': ('ready', 'green')}
@@ -211,7 +208,7 @@ OVERVIEW: list[Panel | Row] = [
           ((held('synaxis_active_locks', 'lock_type'), 'held {{lock_type}}'), (held('synaxis_lock_waiters'), 'waiting'))),
     Panel('Messages',
           'Messages that are waiting for a consumer, and dead letters. The Queues dashboard has details.',
-          ((when(ALL_LEADERS, BACKLOG), 'waiting'), (held('synaxis_queue_dead'), 'dead letters'))),
+          ((held('synaxis_queue_backlog'), 'waiting'), (held('synaxis_queue_dead'), 'dead letters'))),
     Panel('Cache hit ratio',
           "The share of reads that were served from a cached copy. A miss asks the leader of the key's group, as does "
           'every read through a gateway. The Cache dashboard has details.',
@@ -309,7 +306,7 @@ QUEUES: list[Panel | Row] = [
     number('Waiting',
            'Messages that some consumer group could receive now. Entries of a stream without consumer groups do not '
            'count, and neither do the jobs of libraries such as BullMQ.',
-           BACKLOG, ALL_LEADERS),
+           total('synaxis_queue_backlog'), ALL_LEADERS),
     number('In flight',
            'Messages that were delivered, and are neither acknowledged nor timed out.',
            total('synaxis_queue_in_flight'), ALL_LEADERS),
@@ -319,7 +316,7 @@ QUEUES: list[Panel | Row] = [
     number('Idle consumers',
            'Consumers that are blocked waiting for messages. If some are idle and no message is waiting, they are '
            'keeping up.',
-           plus(total('synaxis_queue_waiting'), of_gateways('synaxis_gateway_queue_waiting{@}')), ALL_LEADERS),
+           total('synaxis_queue_waiting') + ' + ' + of_gateways('synaxis_gateway_queue_waiting{@}'), ALL_LEADERS),
     number('Topics',
            'Topics and streams.',
            total('synaxis_queue_topics'), ALL_LEADERS),
@@ -334,7 +331,7 @@ QUEUES: list[Panel | Row] = [
     Panel('Ready messages',
           'Messages that could be delivered now, for the ten consumer groups with the most. If their number rises, add '
           'consumers.',
-          ((when(ALL_LEADERS, f'topk(10, sum by ({CONSUMER_GROUP}) ({READY_MESSAGES}))'), GROUP_LEGEND),), width=12),
+          ((largest('synaxis_queue_group_ready', 'topic, consumer_group'), GROUP_LEGEND),), width=12),
     Panel('Oldest ready message',
           'For how long it has waited for a consumer, by consumer group.',
           ((when(ALL_LEADERS, f'topk(10, max by ({CONSUMER_GROUP}) (synaxis_queue_group_oldest_ready_seconds{{@}}))'), GROUP_LEGEND),),

@@ -97,10 +97,10 @@ tests:
     input_series:
       - {series: 'synaxis_ready{job="a",instance="n1"}', values: 1+0x30}
       - {series: 'synaxis_gateway_old_secret_links{job="a",instance="n1"}', values: 1+0x30}
-      - {series: 'synaxis_build_info{job="a",instance="n1",version="0.9.0"}', values: 1+0x30}
-      - {series: 'synaxis_build_info{job="a",instance="g1",version="0.8.0"}', values: 1+0x30}
-      - {series: 'synaxis_gateway_releases{job="a",instance="n1",version="0.8.0"}', values: 1+0x30}
-      - {series: 'synaxis_gateway_releases{job="a",instance="n1",version="0.9.0"}', values: 1+0x30}
+      - {series: 'synaxis_build_info{job="a",instance="n1",version="0.11.0"}', values: 1+0x30}
+      - {series: 'synaxis_build_info{job="a",instance="g1",version="0.10.0"}', values: 1+0x30}
+      - {series: 'synaxis_gateway_releases{job="a",instance="n1",version="0.10.0"}', values: 1+0x30}
+      - {series: 'synaxis_gateway_releases{job="a",instance="n1",version="0.11.0"}', values: 1+0x30}
     promql_expr_test:
       - expr: ALERTS{alertname=~"SynaxisGateway.*",alertstate="firing"}
         eval_time: 20h
@@ -109,4 +109,4 @@ tests:
         eval_time: 26h
         exp_samples:
           - {labels: '{alertname="SynaxisGatewayUsesOldSecret"}', value: 1}
-          - {labels: '{alertname="SynaxisGatewayReleaseDiffers",version="0.8.0"}', value: 1}
+          - {labels: '{alertname="SynaxisGatewayReleaseDiffers",version="0.10.0"}', value: 1}

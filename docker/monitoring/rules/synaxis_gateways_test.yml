@@ -9,8 +9,7 @@ tests:
       - {series: 'synaxis_ready{job="a",instance="n1"}', values: 1+0x30}
       - {series: 'synaxis_cluster_nodes{job="a",instance="n1"}', values: 1+0x30}
       - {series: 'synaxis_cluster_nodes_alive{job="a",instance="n1"}', values: 1+0x30}
-      - {series: 'synaxis_peer_links{job="a",instance="n1"}', values: 0+0x30}
-      - {series: 'synaxis_wal_bytes_total{job="a",instance="n1"}', values: 0+0x30}
+      - {series: 'synaxis_is_gateway{job="a",instance="n1"}', values: 0+0x30}
       - {series: 'synaxis_gateway_links{job="a",instance="n1"}', values: 4+0x30}
       - {series: 'synaxis_backup_last_success_timestamp_seconds{job="a",instance="n1"}', values: 1+0x30}
       - {series: 'synaxis_ready{job="a",instance="g1"}', values: 1+0x10 stale}
@@ -21,12 +20,9 @@ tests:
       - {series: 'synaxis_is_gateway{job="a",instance="g3"}', values: 1+0x10 stale}
       - {series: 'up{job="a",instance="g1"}', values: 1+0x10 0+0x20}
       - {series: 'synaxis_gateway_links{job="a",instance="g1"}', values: 0+0x10 stale}
-      - {series: 'up{job="old",instance="g4"}', values: 1+0x10 stale}
-      - {series: 'synaxis_ready{job="old",instance="g4"}', values: 1+0x10 stale}
-      - {series: 'synaxis_cluster_nodes{job="old",instance="g4"}', values: 3+0x10 stale}
-      - {series: 'synaxis_cluster_nodes_alive{job="old",instance="g4"}', values: 3+0x10 stale}
-      - {series: 'synaxis_peer_links{job="old",instance="g4"}', values: 3+0x10 stale}
-      - {series: 'synaxis_wal_bytes_total{job="old",instance="g4"}', values: 0+0x10 stale}
+      - {series: 'up{job="g",instance="g4"}', values: 1+0x10 stale}
+      - {series: 'synaxis_ready{job="g",instance="g4"}', values: 1+0x10 stale}
+      - {series: 'synaxis_is_gateway{job="g",instance="g4"}', values: 1+0x10 stale}
     promql_expr_test:
       - expr: ALERTS
         eval_time: 9m
@@ -55,29 +51,13 @@ tests:
       - {series: 'synaxis_is_gateway{job="g",instance="g1"}', values: 1+0x10}
       - {series: 'synaxis_cluster_nodes{job="g",instance="g1"}', values: 3+0x10}
       - {series: 'synaxis_cluster_nodes_alive{job="g",instance="g1"}', values: 0+0x10}
+      - {series: 'synaxis_cluster_quorum{job="g",instance="g1"}', values: 2+0x10}
       - {series: 'synaxis_consensus_groups_without_leader{job="g",instance="g1"}', values: 6+0x10}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="SynaxisNodeNotReady"}', value: 1}
-
-  - name: a job of gateways that was recorded as a cluster is forgotten
-    interval: 1m
-    input_series:
-      - {series: 'synaxis_ready{job="a",instance="n1"}', values: 1+0x10}
-      - {series: 'up{job="g",instance="g1"}', values: 1+0x5 stale}
-      - {series: 'synaxis_ready{job="g",instance="g1"}', values: 1+0x5 stale}
-      - {series: 'synaxis_is_gateway{job="g",instance="g1"}', values: 1+0x5 stale}
-      - {series: 'synaxis:target:known{job="g",instance="g1"}', values: 1 stale}
-      - {series: 'synaxis:cluster:last_seen_timestamp_seconds{job="g"}', values: 0 stale}
-    promql_expr_test:
-      - expr: ALERTS{job="g"}
-        eval_time: 4m
-        exp_samples: []
-      - expr: ALERTS{job="g"}
-        eval_time: 10m
-        exp_samples: []
 
   - name: failed requests count once, although every member reports them
     interval: 1m
@@ -97,18 +77,18 @@ tests:
       - {series: 'synaxis_gateway_broken_links{job="broken",instance="n1",peer="n3"}', values: 1+0x10}
       - {series: 'synaxis_gateway_broken_links{job="broken",instance="n2",peer="n3"}', values: 1+0x10}
       - {series: 'synaxis_gateway_broken_links{job="brief",instance="n1",peer="n3"}', values: 0+0x7 1+0x2}
-      - {series: 'synaxis_gateway_links{job="old",instance="n1",node_id="n1"}', values: 2+0x10}
-      - {series: 'synaxis_gateway_links{job="old",instance="n2",node_id="n2"}', values: 1+0x10}
+      - {series: 'synaxis_gateway_links{job="isolated",instance="n1",node_id="n1"}', values: 2+0x10}
+      - {series: 'synaxis_gateway_links{job="isolated",instance="n2",node_id="n2"}', values: 1+0x10}
       - {series: 'synaxis_gateway_links{job="growing",instance="n1",node_id="n1"}', values: 1+5x10}
       - {series: 'synaxis_gateway_links{job="growing",instance="n2",node_id="n2"}', values: 0+5x10}
-      - {series: 'synaxis_ready{job="old",instance="n2"}', values: 1+0x10}
+      - {series: 'synaxis_ready{job="isolated",instance="n2"}', values: 1+0x10}
       - {series: 'synaxis_ready{job="growing",instance="n2"}', values: 1+0x10}
     promql_expr_test:
       - expr: count by (job, peer) (ALERTS{alertname="SynaxisGatewayLinkBroken",alertstate="firing"})
         eval_time: 10m
         exp_samples:
           - {labels: '{job="broken",peer="n3"}', value: 1}
-          - {labels: '{job="old",peer="n2"}', value: 1}
+          - {labels: '{job="isolated",peer="n2"}', value: 1}
 
   - name: the members' figures about gateways raise each alert once
     interval: 1m

@@ -18,6 +18,7 @@ tests:
       - {series: 'synaxis_consensus_replica_lag_entries{cluster="a",instance="n1",group="0",follower="n2"}', values: 300+0x60}
       - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
       - {series: 'synaxis_cluster_nodes{cluster="a",instance="n1"}', values: 3+0x60}
+      - {series: 'synaxis_cluster_quorum{cluster="a",instance="n1"}', values: 2+0x60}
       - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n1"}', values: 3+0x60}
       - {series: 'synaxis_consensus_role{cluster="a",instance="n1",group="0"}', values: 3+0x60}
       - {series: 'synaxis_consensus_role{cluster="a",instance="n2",group="0"}', values: 0+0x60}
@@ -39,7 +40,7 @@ tests:
       - {series: 'synaxis_cache_memory_bound_bytes{cluster="a",instance="n1"}', values: 1000+0x60}
       - {series: 'synaxis_client_bytes{cluster="a",instance="n1"}', values: 500000000+0x60}
       - {series: 'synaxis_queue_size{cluster="a",instance="n1",topic="mail"}', values: 2000000-1000x60} # many, and fewer each minute
-      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="mail",consumer_group="g"}', values: 2000000-1000x60}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n1",topic="mail",consumer_group="g"}', values: 2000000-1000x60}
       - {series: 'synaxis_queue_dead_letters_total{cluster="a",instance="n1"}', values: 7+0x60}
     promql_expr_test:
       - {expr: count by (alertname) (ALERTS), eval_time: 20m, exp_samples: []}
@@ -52,6 +53,7 @@ tests:
       - {series: 'up{cluster="a",instance="n3"}', values: 1+0x9 0+0x20}
       - {series: 'synaxis_ready{cluster="a",instance="n3"}', values: 1+0x9 stale}
       - {series: 'synaxis_cluster_nodes{cluster="a",instance="n1"}', values: 3+0x30}
+      - {series: 'synaxis_cluster_quorum{cluster="a",instance="n1"}', values: 2+0x30}
       - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n1"}', values: 3+0x9 2+0x20}
       - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n2"}', values: 3+0x9 2+0x20}
       - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n3"}', values: 3+0x9 stale}
@@ -128,6 +130,7 @@ tests:
     input_series:
       - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 0+0x30}
       - {series: 'synaxis_cluster_nodes{cluster="a",instance="n1"}', values: 3+0x30}
+      - {series: 'synaxis_cluster_quorum{cluster="a",instance="n1"}', values: 2+0x30}
       - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n1"}', values: 1+0x30}
       - {series: 'synaxis_consensus_role{cluster="a",instance="n1",group="4"}', values: 2+0x30}
       - {series: 'synaxis_requests_total{cluster="a",instance="n1",operation="publish",status="noquorum"}', values: 0+120x30}
@@ -234,8 +237,8 @@ tests:
     interval: 1m
     input_series: # a topic has partitions on both nodes
       - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
-      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="mail",consumer_group="g"}', values: 60000+100x60}
-      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n2",topic="mail",consumer_group="g"}', values: 60000+100x60}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n1",topic="mail",consumer_group="g"}', values: 60000+100x60}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n2",topic="mail",consumer_group="g"}', values: 60000+100x60}
       - {series: 'synaxis_queue_size{cluster="a",instance="n1",topic="mail"}', values: 600000+100x60}
       - {series: 'synaxis_queue_size{cluster="a",instance="n2"}', values: 600000+100x60}
       - {series: 'synaxis_queue_dead_letters_total{cluster="a",instance="n1"}', values: 0+0x44 1+0x20}
@@ -392,23 +395,22 @@ tests:
   - name: certificates expire
     interval: 1m
     input_series:
-      - {series: 'synaxis_tls_certificate_expiry_timestamp_seconds{cluster="a",instance="n1"}', values: 9000000+0x10}
       - {series: 'synaxis_tls_chain_expiry_timestamp_seconds{cluster="a",instance="n1",part="leaf"}', values: 9000000+0x10}
       - {series: 'synaxis_tls_chain_expiry_timestamp_seconds{cluster="a",instance="n1",part="intermediate"}', values: 864000+0x10}
       - {series: 'synaxis_tls_chain_expiry_timestamp_seconds{cluster="a",instance="n1",part="ca"}', values: 87000+0x10}
-      - {series: 'synaxis_tls_certificate_expiry_timestamp_seconds{cluster="a",instance="n2"}', values: 1+0x10} # an older release
+      - {series: 'synaxis_tls_chain_expiry_timestamp_seconds{cluster="a",instance="n2",part="leaf"}', values: 1+0x10}
     promql_expr_test:
       - expr: count by (instance, part) (ALERTS{alertstate="firing",alertname="SynaxisCertificateExpiresSoon"})
         eval_time: 6m
         exp_samples:
           - {labels: '{instance="n1",part="ca"}', value: 1}
           - {labels: '{instance="n1",part="intermediate"}', value: 1}
-          - {labels: '{instance="n2"}', value: 1}
+          - {labels: '{instance="n2",part="leaf"}', value: 1}
       - expr: count by (instance, part) (ALERTS{alertstate="firing",alertname="SynaxisCertificateExpiresVerySoon"})
         eval_time: 6m
         exp_samples:
           - {labels: '{instance="n1",part="ca"}', value: 1}
-          - {labels: '{instance="n2"}', value: 1}
+          - {labels: '{instance="n2",part="leaf"}', value: 1}
     alert_rule_test:
       - eval_time: 10m
         alertname: SynaxisCertificateExpiresVerySoon
@@ -418,7 +420,7 @@ tests:
               summary: the ca certificate of n1 expires in 1d 0h 0m 0s
               description: &renew Renew it and replace the file. After it expires, clients and other nodes cannot connect.
               runbook_url: docs/monitoring.md#alerts
-          - exp_labels: {severity: critical, cluster: a, instance: n2}
+          - exp_labels: {severity: critical, cluster: a, instance: n2, part: leaf}
             exp_annotations:
               summary: the leaf certificate of n2 has expired
               description: *renew
@@ -462,8 +464,8 @@ tests:
     input_series:
       - {series: 'synaxis_queue_size{cluster="a",instance="n1"}', values: 3000000-1000x19 stale}
       - {series: 'synaxis_queue_size{cluster="a",instance="n2"}', values: 0+0x19 2980000-1000x20}
-      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="t",consumer_group="g"}', values: 3000000-1000x19 stale}
-      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n2",topic="t",consumer_group="g"}', values: 0+0x19 2980000-1000x20}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n1",topic="t",consumer_group="g"}', values: 3000000-1000x19 stale}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n2",topic="t",consumer_group="g"}', values: 0+0x19 2980000-1000x20}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing",cluster="a"})
         eval_time: 30m

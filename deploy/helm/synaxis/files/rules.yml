@@ -9,14 +9,9 @@
 groups:
   - name: synaxis
     rules:
-      # Gateways export the same metrics as members, but come and go with their applications. One of release 0.8.0 does
-      # not say what it is: it writes no log, and does not count itself among the members that are alive.
+      # Gateways export the same metrics as members, but come and go with their applications.
       - record: synaxis:target:member
-        expr: |
-          group by (cluster, namespace, job, instance) (
-            synaxis_ready unless synaxis_is_gateway == 1
-              unless (synaxis_wal_bytes_total == 0 and synaxis_peer_links >= synaxis_cluster_nodes_alive)
-          )
+        expr: group by (cluster, namespace, job, instance) (synaxis_ready unless synaxis_is_gateway == 1)
 
       - record: synaxis:target:gateway
         expr: group by (cluster, namespace, job, instance) (synaxis_ready) unless synaxis:target:member
@@ -31,16 +26,11 @@ groups:
             or (last_over_time(synaxis:target:known[1d]) and on (cluster, namespace, job, instance) up unless synaxis:target:gateway)
 
       # A cluster is forgotten when none of its targets is listed and it has been silent for seven days.
-      # The last part forgets a job of gateways that the rules of release 0.8.0 took for a cluster.
       - record: synaxis:cluster:last_seen_timestamp_seconds
         expr: |
           max by (cluster, namespace, job) (timestamp(synaxis_ready) and on (cluster, namespace, job, instance) synaxis:target:member)
             or (last_over_time(synaxis:cluster:last_seen_timestamp_seconds[1d]) and on (cluster, namespace, job) synaxis:target:known)
-            or (last_over_time(synaxis:cluster:last_seen_timestamp_seconds[1d]) > time() - 7 * 86400
-              unless on (cluster, namespace, job) (
-                last_over_time(synaxis:target:known[1d]) and last_over_time(synaxis:target:gateway[1d])
-                  unless on (cluster, namespace, job) last_over_time(synaxis:target:member[1d])
-              ))
+            or last_over_time(synaxis:cluster:last_seen_timestamp_seconds[1d]) > time() - 7 * 86400
 
       - record: synaxis:cluster:members
         expr: |
@@ -62,7 +52,8 @@ groups:
       - record: synaxis:archive:restorable_timestamp_seconds
         expr: max by (cluster, namespace, job, archive) (synaxis_archive_restorable_timestamp_seconds < time() + 60)
 
-      # This stands in while no member lists archives, as in release 0.8.0. Seven days of silence then count as retired.
+      # Nodes that have lost their data directories list no archives until an archiver reports to them. This series keeps
+      # SynaxisArchiveStalled firing in that case. After seven days without a report, the archive counts as retired.
       - record: synaxis:cluster:last_archive_mark_timestamp_seconds
         expr: |
           max by (cluster, namespace, job) (
@@ -154,11 +145,10 @@ groups:
           description: GET /readyz?verbose on this node says what is missing.
           runbook_url: *runbook
 
-      # Releases before 0.6.0 do not export their quorum, so a majority is assumed for them.
       - alert: SynaxisNoMajority
         expr: |
           max by (cluster, namespace, job) (synaxis_cluster_nodes_alive unless on (cluster, namespace, job, instance) synaxis:target:gateway)
-            < max by (cluster, namespace, job) (synaxis_cluster_quorum or floor(synaxis_cluster_nodes / 2) + 1)
+            < max by (cluster, namespace, job) (synaxis_cluster_quorum)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -319,19 +309,17 @@ groups:
           description: Run synaxis inspect on its DATA_DIR, and check that the archive's files arrive.
           runbook_url: *runbook
 
-      # Releases before 0.6.0 export only the expiry of the leaf certificate, which is 0 without TLS.
       - alert: SynaxisCertificateExpiresSoon
         expr: |
           (
             synaxis_tls_chain_expiry_timestamp_seconds
-              or ignoring (part) synaxis_tls_certificate_expiry_timestamp_seconds > 0
               or min by (cluster, namespace, job, part) (synaxis_gateway_tls_chain_expiry_timestamp_seconds)
           ) - time() < 14 * 86400
         for: 5m
         labels: {severity: warning}
         annotations: &certificate
           summary: >-
-            the {{ or $labels.part "leaf" }} certificate of {{ or $labels.instance "a gateway" }}
+            the {{ $labels.part }} certificate of {{ or $labels.instance "a gateway" }}
             {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}
           description: Renew it and replace the file. After it expires, clients and other nodes cannot connect.
           runbook_url: *runbook
@@ -340,7 +328,6 @@ groups:
         expr: |
           (
             synaxis_tls_chain_expiry_timestamp_seconds
-              or ignoring (part) synaxis_tls_certificate_expiry_timestamp_seconds > 0
               or min by (cluster, namespace, job, part) (synaxis_gateway_tls_chain_expiry_timestamp_seconds)
           ) - time() < 2 * 86400
         for: 5m
@@ -430,7 +417,8 @@ groups:
           description: INFO synaxis at a member says at which. If no other alert says why, check their network and their logs.
           runbook_url: *runbook
 
-      # Gateways of release 0.8.0 do not report their links, so the second part finds a member that has fewer than another.
+      # A member does not count broken links to a peer that it cannot reach either. The second part covers such a peer,
+      # because it has fewer gateways linked than another member.
       - alert: SynaxisGatewayLinkBroken
         expr: |
           max by (cluster, namespace, job, peer) (synaxis_gateway_broken_links) > 0
@@ -525,11 +513,10 @@ groups:
           runbook_url: *runbook
 
       # A partition's count moves to another node's series when its leader changes, so the trend is taken from the sum.
-      # Nodes of an older release export only the lag.
       - alert: SynaxisConsumersBehind
         expr: |
-          sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_ready or synaxis_queue_group_lag) > 1e5
-            and deriv(sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_ready or synaxis_queue_group_lag)[15m:1m]) > 0
+          sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_ready) > 1e5
+            and deriv(sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_ready)[15m:1m]) > 0
             unless max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_paused) == 1
             unless max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_limited) == 1
         for: 5m
