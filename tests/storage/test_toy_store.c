@@ -79,6 +79,12 @@ void sim_storage_heal(struct sim_storage *m)
     (void)m;
 }
 
+void sim_storage_decode(struct sim_storage *m, struct reader *r)
+{
+    (void)m, (void)r;
+    fail_msg("the recorded images hold the files of the disk store");
+}
+
 bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g)
 {
     (void)m, (void)g;
