@@ -181,6 +181,7 @@ static void request_listings(const char *pattern, int count)
         buf_put_u8(&payload, CENSUS_NAMES);
         buf_put_u8(&payload, SUBSCRIPTION_CHANNEL);
         buf_put_bytes(&payload, slice_str(pattern));
+        buf_put_u64(&payload, 0);
         say_pubsub(LIAR);
     }
 }

@@ -80,9 +80,9 @@ def test_a_wiped_node_runs_nothing_before_it_knows_the_users():
 def test_nothing_runs_after_a_handshake_that_was_refused():
     with Cluster(3, env={'REQUEST_TIMEOUT': '300ms'}, start=False) as cluster:
         node = cluster.nodes[0].start()
-        handshakes = (('SELECT', '1'), ('AUTH', 'alice', 'pw'), ('HELLO', '3', 'AUTH', 'alice', 'pw'))
-        clients = [wait_for('n1 to listen', lambda: Client(node.resp, host=node.host, timeout=60)) for _ in range(4)]
-        for client, handshake in zip(clients, (*handshakes, ('SELECT', '1'))):
+        handshakes = (('AUTH', 'alice', 'pw'), ('HELLO', '3', 'AUTH', 'alice', 'pw'))
+        clients = [wait_for('n1 to listen', lambda: Client(node.resp, host=node.host, timeout=60)) for _ in handshakes]
+        for client, handshake in zip(clients, handshakes):
             expect_error('LOADING NOQUORUM NOREPLICAS', client.cmd, *handshake)
         assert node.request('GET', '/cache/k')[0] == 503
         cluster.start()
@@ -90,8 +90,31 @@ def test_nothing_runs_after_a_handshake_that_was_refused():
         for client, handshake in zip(clients, handshakes):
             assert f'{handshake[0]} was refused' in expect_error('LOADING', client.cmd, 'SET', 'k', 'v')
             assert client.closed_by_server(30)
-        assert clients[3].cmd('SELECT', '1') == 'OK' and retry(clients[3].cmd, 'GET', 'k') is None
         assert run(node, 'GET', 'k') is None
+
+
+@traits(tier='extended')
+def test_nothing_runs_after_a_select_that_was_refused():
+    def select_is_refused(client):
+        try:
+            return client.cmd('SELECT', '1') != 'OK'
+        except RespError as error:
+            return error.word in ('LOADING', 'NOQUORUM', 'NOREPLICAS')
+
+    with Cluster(3, env={'REQUEST_TIMEOUT': '300ms'}) as cluster:
+        node = cluster.nodes[0]
+        run(node, 'ACL', 'SETUSER', 'alice', 'on', '>secret', '~*', '+@all')
+        careless, careful = (Client(node.resp, host=node.host, timeout=60) for _ in range(2))
+        for client in careless, careful:
+            retry(client.cmd, 'AUTH', 'alice', 'secret')
+        for other in cluster.all[1:]:
+            other.kill()
+        for client in careless, careful:
+            wait_for('the access rules to lapse', lambda client=client: select_is_refused(client), 60)
+        cluster.start()
+        assert 'SELECT was refused' in expect_error('LOADING', careless.cmd, 'SET', 'k', 'v')
+        assert careless.closed_by_server(30)
+        assert retry(careful.cmd, 'SELECT', '1') == 'OK' and retry(careful.cmd, 'GET', 'k') is None
 
 
 def is_refused(node, user):

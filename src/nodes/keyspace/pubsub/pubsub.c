@@ -58,8 +58,8 @@ void pubsub_report_subscribers(struct node *n)
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
-        if (!peer_linked(p) || p->version_max < CLUSTER_VERSION_FLOOR) {
-            continue; /* A linked peer may not have reported its version yet. */
+        if (!peer_linked(p)) {
+            continue;
         }
         if (pubsub_of(n)->reported[i] == p->link) {
             send_counts(n, p, buf_slice(&table->changes));
