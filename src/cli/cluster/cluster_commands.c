@@ -298,6 +298,12 @@ static enum step next_step(struct change *change, struct survey *s, struct buf *
     if (g->leader == NULL && !g->unknown) {
         buf_printf(text, "group %u has no leader", needed);
         append_obstacle(&s->view, NULL, text);
+        for (const struct member *m = s->view.nodes; m < s->view.nodes + s->view.n_members; m++) {
+            if (node_names_cause(m)) {
+                buf_printf(text, "; %s says: %s", m->id, m->not_ready);
+                break;
+            }
+        }
         return STEP_WAIT;
     }
     return change->judge(change, &s->view, text);

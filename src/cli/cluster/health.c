@@ -2,6 +2,7 @@
 #include "cli/cluster/verdict.h"
 
 #include "cli/cluster/archive_status.h"
+#include "cli/node_release.h"
 #include "utils/database.h"
 
 #include <ctype.h>
@@ -48,14 +49,26 @@ static void describe_silence(const struct member *m, struct buf *out)
     }
 }
 
+static bool runs_old_release(const struct member *m)
+{
+    return m->attempt != NULL && m->attempt->is_too_old;
+}
+
+/* A reason that names a group only repeats that it has no leader. Any other may be the cause. */
+bool node_names_cause(const struct member *m)
+{
+    return m->not_ready[0] != '\0' && strncmp(m->not_ready, "group ", strlen("group ")) != 0;
+}
+
 bool describe_node_problem(const struct member *m, struct buf *out)
 {
-    if (m->state == NODE_DOWN) {
+    if (runs_old_release(m)) {
+        buf_printf(out, "%s runs a release before " NODE_RELEASE_MIN ", and needs that release's synaxis", m->id);
+    } else if (m->state == NODE_DOWN) {
         buf_printf(out, "%s is down", m->id);
     } else if (m->state == NODE_CUT_OFF) {
         buf_printf(out, "%s is cut off from the other nodes", m->id);
-        /* A reason that names a group only repeats this. Any other, such as a diverged replica, may be the cause. */
-        if (m->not_ready[0] != '\0' && strncmp(m->not_ready, "group ", strlen("group ")) != 0) {
+        if (node_names_cause(m)) {
             buf_printf(out, " (%s)", m->not_ready);
         }
     } else if (m->changing_view) {
@@ -244,6 +257,11 @@ enum health view_health(const struct view *view, struct buf *summary)
     add_pending_upgrade(view, summary);
     buf_fini(&p.shown);
     buf_fini(&p.rest);
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
+        if (runs_old_release(m) && view->n_led < view->n_groups) {
+            return HEALTH_UNKNOWN; /* The nodes of that release may lead the groups. */
+        }
+    }
     if (is_sealed || view->n_led + unknown < view->n_groups) {
         return HEALTH_NOT_SERVING;
     }

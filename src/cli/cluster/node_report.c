@@ -82,7 +82,8 @@ static void *run_query(void *arg)
     r->answered = fetch_array(q, "CLUSTER.NODES", &r->nodes) && fetch_array(q, "CLUSTER.GROUPS", &r->groups) &&
                   fetch_info(q, "server") && fetch_info(q, "synaxis") && fetch_info(q, "databases") &&
                   fetch_info(q, "upgrade");
-    if (r->answered && is_too_old(r)) {
+    r->is_too_old = r->answered && is_too_old(r);
+    if (r->is_too_old) {
         r->answered = false;
         resp_error(&r->refusal, "ERR",
                    "the node at %s:%u runs a release before " NODE_RELEASE_MIN

@@ -8,6 +8,7 @@ struct node_report {
     struct endpoint endpoint;
     /* True if `nodes` and `groups` hold the node's replies. `info` stays empty if the user may not run INFO. */
     bool answered;
+    bool is_too_old; /* The node runs a release whose reports this program cannot interpret. */
     struct buf nodes, groups, info;
     /* Without an answer, `refusal` is the node's error reply. If that is empty too, `status` and `why` give the
      * cause. */

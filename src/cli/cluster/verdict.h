@@ -38,4 +38,7 @@ bool describe_lost_redundancy(const struct view *view, struct buf *out);
  * with one copy. */
 bool describe_removal_risk(const struct view *view, const struct member *m, struct buf *out);
 
+/* Returns true if the node is not ready for a reason of its own, such as a diverged replica or data to be raised. */
+bool node_names_cause(const struct member *m);
+
 #endif

@@ -113,6 +113,7 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
     struct consensus_status st = {.leader = group_reachable_leader(n, g), .term = g->term, .why_no_leader = "this node has no replica of it, and hears of no leader"};
     if (g->hosted) {
         consensus_status(g->consensus, &st);
+        st.why_no_leader = floor_problem(n) != NULL ? "its data waits for the cluster version to be raised" : st.why_no_leader;
     }
     resp_map(b, 16);
     resp_field_u64(b, "group", g->id);

@@ -3,6 +3,7 @@ import os
 
 from harness import CALM, RELEASE_VERSIONS, Cluster, cluster_version, expect_error, released, retry, wait_for
 from support.compat_data import FOLDER, answer, open_stored
+from support.status import run
 from support.upgrades import start_as, stop
 from traits import traits
 
@@ -49,6 +50,9 @@ def test_old_data_waits_for_every_member_and_stops_at_the_floor():
         wait_refusing(first, 'start n3 with it', 'UPGRADE_WITHOUT')
         assert first.request('GET', '/cache/k')[0] == 503
         assert stored_metadata(first) == before
+        shown = run([first], 'status').stdout
+        assert 'start n3 with it' in shown and 'empty' not in shown, shown
+        assert 'UPGRADE_WITHOUT' in run([first], 'cluster', 'remove', 'n3', '--timeout', '1s').stderr
         third.start()
         cluster.wait_ready()
         assert [cluster_version(node) for node in cluster.nodes] == [FLOOR] * 3
@@ -103,6 +107,7 @@ def check_mistake_is_harmless(cluster, binary):
         node.env.update(IMPATIENT, UPGRADE_WITHOUT=others[0].name)
         node.start()
         wait_refusing(node, f'an older release runs on {others[0].name}, {others[1].name}', 'Stop all nodes')
+        assert not run(cluster.nodes, 'status').stdout.startswith('NOT SERVING')
         for other in others:
             assert say(other, 'SET', f'beside {node.name}', number) == 'OK'
         stop(node)

@@ -103,7 +103,7 @@ static uint32_t list_members(struct node *n, enum presence presence, char names[
     return count;
 }
 
-#define UPGRADE_FIRST "upgrade it to " FLOOR_RELEASE " and run that release's `synaxis cluster upgrade` first"
+#define UPGRADE_FIRST "first upgrade the cluster to " FLOOR_RELEASE " and run its `synaxis cluster upgrade`"
 
 /* Returns true, with the remedy in `why`, if members run a cluster that this node cannot join. */
 static bool explain_older_members(struct node *n, struct buf *why)
@@ -113,8 +113,8 @@ static bool explain_older_members(struct node *n, struct buf *why)
         return false;
     }
     buf_printf(why,
-               "an older release runs on %s, at a cluster version below %u. Stop all nodes and start them with this "
-               "release. To keep the cluster serving instead, go back to the former release here, and " UPGRADE_FIRST,
+               "an older release runs on %s, below cluster version %u. Stop all nodes and start them with this "
+               "release, or put this node's release back and " UPGRADE_FIRST,
                names, CLUSTER_VERSION_FLOOR);
     return true;
 }
