@@ -369,7 +369,8 @@ packages_of() {
     drivers) echo "python3-celery nodejs npm ca-certificates" ;;
     more-drivers) echo "$go_packages" ;;
     frameworks) echo python3-fastapi python3-uvicorn python3-gunicorn python3-gevent python3-pytest uwsgi-core uwsgi-plugin-python3 ;;
-    job-queues | prometheus | helm | recent-python) ;;
+    job-queues | prometheus | recent-python) ;;
+    helm) echo jq ;;
     bench) echo redis-tools ;;
     kubernetes) echo curl jq openssl ;;
     browser) echo nodejs npm ca-certificates ;;

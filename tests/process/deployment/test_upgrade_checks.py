@@ -81,7 +81,7 @@ def upgrade_package(settings, state='active'):
 
 
 def test_the_package_upgrades_a_node_of_the_last_release():
-    with running(LAST_RELEASE, tls=True) as node:
+    with running('d033241', tls=True) as node:
         wait_for('the version to be stored', lambda: upgrade_package(f'DATA_DIR={node.data}\n') is None)
         node.freeze()
         assert upgrade_package(f'DATA_DIR=/overridden\n export SYNAXIS_DATA_DIR = "{node.data}" # a comment\r\n#DATA_DIR=/unused') is None
@@ -160,7 +160,7 @@ def run_job(template, node, state='running', image='synaxis:old', password=PASSW
 
 
 def test_the_chart_upgrades_the_last_release_only_if_it_learns_the_version():
-    with running(LAST_RELEASE, tls=True) as node:
+    with running('d033241', tls=True) as node:
         assert run_job('shrink', node) == (0, 'done: no member has to be removed\n', '')
         code, output, _ = run_job('shrink', node, password='wrong')
         assert code == 1 and 'cannot be read' in output and 'WRONGPASS' in output, output

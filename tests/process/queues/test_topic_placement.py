@@ -150,7 +150,7 @@ def test_copies_of_a_new_cluster_colocate() -> None:
         check_copies_keep_the_default(cluster, {0})
 
 
-@traits(tier='extended')
+@traits(tier='full')
 def test_an_upgraded_cluster_and_its_copies_go_on_spreading() -> None:
     needs_raft('there is one group')
     with Cluster(1, SETTINGS, start=False) as cluster, contextlib.ExitStack() as stack:

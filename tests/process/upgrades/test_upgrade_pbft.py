@@ -8,7 +8,6 @@ from traits import traits
 TRAITS = traits(tier='extended', on_disk=True)
 
 NEWEST = FLOOR + 1
-PREVIOUS, BEFORE_PREVIOUS = 'd033241', '5c298e9'
 
 
 def wait_version(nodes, version):
@@ -36,13 +35,13 @@ def assert_no_divergence(nodes):
 def test_the_previous_release_runs_until_the_operator_raises_the_version():
     with Cluster(4, pbft=True, start=False) as cluster:
         nodes = cluster.nodes
-        start_as(cluster, released(PREVIOUS))
+        start_as(cluster, released())
         wait_version(nodes, FLOOR)
         for node in nodes:
             replace(cluster, node, BINARY)
         count(nodes)  # A node's report precedes its write in the log.
         wait_for('the check to pass', lambda: run(nodes, 'cluster', 'upgrade', '--check').returncode == 0)
-        replace(cluster, nodes[3], released(PREVIOUS))
+        replace(cluster, nodes[3], released())
         count(nodes)
         assert 'does not yet support' in expect_error('ERR', speaker(nodes[0]), 'CLUSTER.UPGRADE')
         replace(cluster, nodes[3], BINARY)
@@ -57,7 +56,7 @@ def test_a_new_cluster_with_the_previous_release_takes_its_version():
     for new_nodes in 1, 3:
         with Cluster(4, pbft=True, start=False) as cluster:
             for number, node in enumerate(cluster.nodes):
-                node.start(BINARY if number >= 4 - new_nodes else released(PREVIOUS))
+                node.start(BINARY if number >= 4 - new_nodes else released())
             cluster.wait_ready()
             wait_version(cluster.nodes, FLOOR)
             for node in cluster.nodes[:4 - new_nodes]:
@@ -78,7 +77,7 @@ def go_back(cluster, nodes):
     for node in nodes:
         node.kill()
     for node in nodes:
-        node.start(released(PREVIOUS))
+        node.start(released())
     cluster.wait_ready(nodes)
     count(nodes)
     assert all(keys_at(node) == keys for node in nodes)
@@ -104,7 +103,7 @@ def test_old_data_rises_without_a_lost_member():
             for node in nodes:
                 del node.env['UPGRADE_WITHOUT']
             go_back(cluster, nodes)
-            lost.start(released(PREVIOUS))
+            lost.start(released())
             wait_version([lost], FLOOR)
             count(cluster.nodes)
             assert keys_at(lost) == keys_at(nodes[0])
@@ -113,7 +112,7 @@ def test_old_data_rises_without_a_lost_member():
 
 @traits(tier='full')
 def test_a_new_node_beside_an_older_cluster_changes_nothing():
-    old = released(BEFORE_PREVIOUS)
+    old = released('5c298e9')
     with Cluster(4, pbft=True, start=False) as cluster:
         *others, mistaken = cluster.nodes
         start_as(cluster, old)

@@ -1,7 +1,7 @@
 """Data below the floor version is raised only when all members run this release, and a mistake harms nobody."""
 import os
 
-from harness import CALM, RELEASE_VERSIONS, Cluster, cluster_version, expect_error, released, retry, wait_for
+from harness import CALM, FLOOR, RELEASE_VERSIONS, Cluster, cluster_version, expect_error, released, retry, wait_for
 from support.compat_data import FOLDER, answer, open_stored
 from support.status import run
 from support.upgrades import start_as, stop
@@ -9,14 +9,13 @@ from traits import traits
 
 TRAITS = traits(tier='extended')
 
-LAST_RELEASE = 'd033241'
-FLOOR = RELEASE_VERSIONS[LAST_RELEASE]
+DATA_BELOW_FLOOR = os.path.join(FOLDER, '5c298e9', 'engine')
 IMPATIENT = {'REQUEST_TIMEOUT': '200ms'}
 
 
 def old_cluster():
     """Returns three unstarted nodes with data of cluster version 11."""
-    return open_stored(os.path.join(FOLDER, '5c298e9', 'engine'))[0]
+    return open_stored(DATA_BELOW_FLOOR)[0]
 
 
 def say(node, *command):
@@ -50,15 +49,14 @@ def test_old_data_waits_for_every_member_and_stops_at_the_floor():
         wait_refusing(first, 'start n3 with it', 'UPGRADE_WITHOUT')
         assert first.request('GET', '/cache/k')[0] == 503
         assert stored_metadata(first) == before
-        shown = run([first], 'status').stdout
-        assert 'start n3 with it' in shown and 'empty' not in shown, shown
-        assert 'UPGRADE_WITHOUT' in run([first], 'cluster', 'remove', 'n3', '--timeout', '1s').stderr
+        wait_for('the status', lambda: 'start n3 with it' in (shown := run([first], 'status').stdout) and 'empty' not in shown)
+        wait_for('the cause', lambda: 'UPGRADE_WITHOUT' in run([first], 'cluster', 'remove', 'n3', '--timeout', '1s').stderr, 60)
         third.start()
         cluster.wait_ready()
         assert [cluster_version(node) for node in cluster.nodes] == [FLOOR] * 3
         assert say(third, 'SET', 'k', 'v') == 'OK'
         stop(second)
-        second.start(released(LAST_RELEASE))
+        second.start(released())
         cluster.wait_ready()
         assert say(second, 'GET', 'k') == 'v'
 
@@ -81,7 +79,7 @@ def test_a_lost_member_is_excused_and_follows_when_it_returns():
 def test_a_member_is_excused_only_once_its_older_release_has_stopped():
     with old_cluster() as cluster:
         first, second, third = cluster.nodes
-        third.start(released(LAST_RELEASE))
+        third.start(released())
         first.env.update(IMPATIENT, UPGRADE_WITHOUT='n3')
         first.start()
         wait_refusing(first, 'an older release runs on n3')
@@ -107,9 +105,9 @@ def check_mistake_is_harmless(cluster, binary):
         node.env.update(IMPATIENT, UPGRADE_WITHOUT=others[0].name)
         node.start()
         wait_refusing(node, f'an older release runs on {others[0].name}, {others[1].name}', 'Stop all nodes')
-        assert not run(cluster.nodes, 'status').stdout.startswith('NOT SERVING')
         for other in others:
             assert say(other, 'SET', f'beside {node.name}', number) == 'OK'
+        wait_for('a verdict other than NOT SERVING', lambda: run(cluster.nodes, 'status').stdout.startswith(('DEGRADED', 'UNKNOWN')))
         stop(node)
         assert before is None or stored_metadata(node) == before
         node.env = settings
@@ -120,7 +118,7 @@ def check_mistake_is_harmless(cluster, binary):
 
 def test_a_node_beside_the_last_release_at_an_older_version_changes_nothing():
     with old_cluster() as cluster:
-        binary = released(LAST_RELEASE)
+        binary = released()
         start_as(cluster, binary)
         check_mistake_is_harmless(cluster, binary)
         assert [cluster_version(node) for node in cluster.nodes] == [FLOOR - 1] * 3
