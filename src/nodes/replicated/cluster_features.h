@@ -12,20 +12,15 @@ enum {
      * stays unacknowledged. */
     FEATURE_REDELIVERY = 3,
     FEATURE_CLOCK = 7, /* Adds META_CLOCK, and a clock in the head of snapshots (base_node/clocks/group_clock.h). */
-    FEATURE_HOLDER_KEYS = 4, /* A lock may be acquired with a holder key, which is then required to release it. */
-    FEATURE_BFT = 4,         /* PBFT groups start at this version. */
-    /* FLUSHDB, SCAN and similar commands distinguish databases, and CACHE_ENTRY_CLEAR can clear a single one. */
-    FEATURE_DATABASES = 6,
+    FEATURE_HOLDER_KEYS = 4,      /* A lock may be acquired with a holder key, which is then required to release it. */
+    FEATURE_BFT = 4,              /* PBFT groups start at this version. */
     FEATURE_SCRIPTS = 6,          /* Adds Lua scripts (CACHE_MULTI_SCRIPT). */
     FEATURE_BFT_TRANSACTIONS = 6, /* Transactions are available under PBFT. */
     FEATURE_STREAM_KEYS = 6, /* Adds TOPIC_OP_END and TOPIC_OP_EXPIRE. Generic key commands also work on streams. */
     FEATURE_TXN_INDEX = 6,   /* The result of a transaction includes the index of its entry. */
     FEATURE_ABSENT_KEY_CHANGES = 6, /* The key-value store tracks when an absent key last changed (cache_sm_watch.c). */
-    /* Large cache values are stored in parts. Adds CACHE_ENTRY_PART, CACHE_MULTI_ONE and placeholders for such values
-     * in items. */
-    FEATURE_LARGE_VALUES = 6,
-    FEATURE_SCOPED_IDS = 7,     /* IDEM ids and message IDs are scoped to their user (state_machine/idem.h). */
-    FEATURE_RESET_FENCE = 7,    /* Adds CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE. */
+    FEATURE_SCOPED_IDS = 7,         /* IDEM ids and message IDs are scoped to their user (state_machine/idem.h). */
+    FEATURE_RESET_FENCE = 7,        /* Adds CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE. */
     FEATURE_DIRECTORY_COST = 7, /* The leader's record of which nodes cache which keys counts against CACHE_MEMORY. */
     /* Replicas compare their state digests (base_node/replica/divergence.h), and peers compare their script engines. */
     FEATURE_DIGESTS = 7,
@@ -113,7 +108,6 @@ enum {
     /* A full database refuses what Redis refuses, and workers have an overdraft (docs/internals/tenants.md). */
     FEATURE_OVERDRAFT = 12,
     FEATURE_BOUNDED_ENTRIES = 12, /* What one entry makes a replica allocate is bounded by the group's ceiling. */
-    FEATURE_USER_CREATIONS = 12,  /* A new user's line says which creation of that name it is (access_table.h). */
     FEATURE_PLACEMENT = 12,       /* A topic either lives in one Raft group with its database, or is spread. */
     /* A retry queues up behind the ready messages, keeps its last error, and can be promoted (queue_retries.h). */
     FEATURE_RETRY_ORDER = 12,

@@ -19,13 +19,13 @@ enum cache_entry_kind {
     CACHE_ENTRY_HOLD,      /* u32 node: it may have a lease from now on. From FEATURE_ENGINE on, a u32 may follow: its longest lease in ms */
     CACHE_ENTRY_UNHOLD,    /* u32 node: its leases have expired */
     CACHE_ENTRY_DUE,       /* u64 now: what has expired by then goes, at most DUE_MAX of them. From FEATURE_ENGINE on it also folds guards */
-    CACHE_ENTRY_CLEAR,     /* request head: everything goes (FLUSHALL). Then perhaps u8 0, from FEATURE_DATABASES on: that is done if all keys are of database 0, else the reply is :0 */
+    CACHE_ENTRY_CLEAR,     /* request head: everything goes (FLUSHALL). Then perhaps u8 0, from cluster version 6 on: that is done if all keys are of database 0, else the reply is :0 */
     CACHE_ENTRY_LEASE,     /* request head, key, u64 fill_ms, u64 stale_ms: wants the right to fill the key */
     CACHE_ENTRY_UNFILL,    /* request head, key: the right to fill it ends: somebody is to own its line, or wants it to (CACHE.INVALIDATE) */
     CACHE_ENTRY_BOUND,     /* u64 bytes: the bound of memory from now on, 0: none. From FEATURE_TENANTS on, a struct node_memory may follow */
     CACHE_ENTRY_ORDER,     /* u64 secret: the order that SCAN goes by from now on; only while there are no keys. Not by CLUSTER_VERSION_FIRST */
     CACHE_ENTRY_VOTE,      /* request head, u64 bytes: the bound of memory as that member wants it. Only where replicas may lie, instead of BOUND */
-    CACHE_ENTRY_PART,      /* request head, u64 number, u64 place, bytes: of a value in parts (cache_large.h). Not before FEATURE_LARGE_VALUES */
+    CACHE_ENTRY_PART,      /* request head, u64 number, u64 place, bytes: of a value in parts (cache_large.h). Not before cluster version 6 */
     CACHE_ENTRY_REFILL,    /* u64 refills so far: the budget of scripts is whole again. Not before FEATURE_SCRIPT_BUDGET */
     CACHE_ENTRY_KEEP,      /* reference to a large value that a node is downloading (replaced_values.h). It changes no state. From cluster version 9 on */
     CACHE_ENTRY_MAX

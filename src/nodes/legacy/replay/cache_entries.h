@@ -18,12 +18,11 @@ enum cache_multi {
     CACHE_MULTI_ABANDON, /* one key; op: u64 token: the right ends; 1, or 0 when it was over */
     CACHE_MULTI_TXN, /* a transaction's: any ops, done in order; a key may come several times. Its reply is no RESP: u32
                         length and RESP3 of each */
-    CACHE_MULTI_SCRIPT,  /* the keys that a script names; the first has the script (cache_sm_script.c). Not before
-                            FEATURE_SCRIPTS */
-    CACHE_MULTI_SCRIPTS, /* several of them in their order, each by itself: as ALL, with SEVERAL and NAMED. An empty
-                            answer: it was not run, and is to be sent again */
-    CACHE_MULTI_ONE, /* one key; op: any, as in a batch, but that no line has it first. Not before FEATURE_LARGE_VALUES
-                      */
+    CACHE_MULTI_SCRIPT,      /* the keys that a script names; the first has the script (cache_sm_script.c). Not before
+                                FEATURE_SCRIPTS */
+    CACHE_MULTI_SCRIPTS,     /* several of them in their order, each by itself: as ALL, with SEVERAL and NAMED. An empty
+                                answer: it was not run, and is to be sent again */
+    CACHE_MULTI_ONE,         /* one key; op: any, as in a batch, but that no line has it first */
     CACHE_MULTI_RESET_FENCE, /* one key; op: u64 token, then the resource. Not before FEATURE_RESET_FENCE */
     CACHE_MULTI_MAX
 };

@@ -10,7 +10,7 @@ struct access_row {
     struct buf name, line;
 };
 
-/* From FEATURE_USER_CREATIONS on, the line of a new user begins with a mark such as "created=17 ". It stays until the
+/* From cluster version 12 on, the line of a new user begins with a mark such as "created=17 ". It stays until the
  * user is deleted, and no later user of that name gets the same mark. These return the mark, which may be empty, and
  * the rules after it. */
 slice_t access_row_mark(const struct access_row *row);
