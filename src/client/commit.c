@@ -187,7 +187,8 @@ static enum synaxis_status send_commit(struct consumer *c, struct commit *t, siz
     struct worker_delivery d = consumer_delivery(c);
     struct words acknowledgement = WORDS("QUEUE.ACK", c->worker->topic, "GROUP", c->worker->group, d.receipt);
     resp_command(&t->commands, acknowledgement.v, acknowledgement.n);
-    resp_command(&t->commands, &SLICE_LIT("EXEC"), 1);
+    /* In capitals, a node could take this client for phpredis, and report an error as each command's result. */
+    resp_command(&t->commands, &SLICE_LIT("exec"), 1);
     struct synaxis_reply *array = NULL;
     status = status == SYNAXIS_OK ? run(c, t, &array) : status;
     if (status == SYNAXIS_OK) {

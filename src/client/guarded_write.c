@@ -54,7 +54,7 @@ static void commit(struct attempt *a, const struct words *w, uint64_t deadline_m
     slice_t refusal;
     resp_command(&commands, &SLICE_LIT("MULTI"), 1);
     resp_command(&commands, w->v, w->n);
-    resp_command(&commands, &SLICE_LIT("EXEC"), 1);
+    resp_command(&commands, &SLICE_LIT("exec"), 1); /* See commit.c for the lower case. */
     resp_pipeline(resp, deadline_ms, buf_slice(&commands), 3, on_reply, a, &refusal);
     buf_fini(&commands);
     if (a->state == ATTEMPT_PENDING) {

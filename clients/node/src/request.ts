@@ -79,7 +79,8 @@ export async function transact(link: Link, commands: Argument[][], watched?: Arg
   const opened = await link.prepare(watched === undefined ? [['MULTI']] : [['WATCH', watched], ['MULTI']]);
   try {
     opened.forEach(checked);
-    return (await link.send([...commands, ['EXEC']])).map(checked).at(-1) ?? null;
+    // In capitals, a node could take this client for phpredis, and report an error as each command's result.
+    return (await link.send([...commands, ['exec']])).map(checked).at(-1) ?? null;
   } catch (error) {
     if (!opened.every((reply) => reply instanceof Error)) link.discard();
     throw error;

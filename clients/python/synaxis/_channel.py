@@ -266,7 +266,8 @@ class _Request:
             for reply in replies:
                 checked(reply)
             self.sent = True
-            pieces = [*self._pieces[:-1], self._pieces[-1] + pack([[b'EXEC']])[0]]
+            # In capitals, a node could take this client for phpredis, and report an error as each command's result.
+            pieces = [*self._pieces[:-1], self._pieces[-1] + pack([[b'exec']])[0]]
             replies = await connection.exchange(pieces, len(self._commands) + 1, self.on_stall)
             results: list[Any] | None = [checked(reply) for reply in replies][-1]
             is_clean = True

@@ -118,7 +118,7 @@ def test_the_libraries_of_the_last_release_pass_their_scenarios() -> None:
     """Runs that release's own tests and libraries. Its runner finds the C driver in the folder of the server."""
     def run(*command: str) -> str:
         done = subprocess.run(command, cwd=source, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-        assert done.returncode == 0, done.stdout[-10000:]
+        assert done.returncode == 0, [*(line for line in done.stdout.splitlines() if '] failed' in line), done.stdout[-6000:]]
         return done.stdout
 
     needs_raft('the scenarios start their own nodes')

@@ -202,7 +202,7 @@ const cases = {
     const { sendCommand } = prototype;
     let transactions = 0;
     prototype.sendCommand = function (command) {
-      transactions += Number(command.name === 'EXEC');
+      transactions += Number(command.name === 'exec');
       return sendCommand.call(this, command);
     };
     const echo = app.task('echo', (number) => number);

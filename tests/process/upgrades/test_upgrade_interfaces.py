@@ -17,6 +17,7 @@ SETTINGS_THAT_FOLLOW_THE_MEMORY = ('CLIENT_MEMORY', 'LOCK_MEMORY', 'QUEUE_MEMORY
 REMOVED_SETTINGS = ('MAX_RETRIES', 'MIN_QUORUM', 'STRICT_REDIS')
 INTENDED_BREAKS = ('/http/paths//metrics/get/security', *(f'/settings/{name}' for name in REMOVED_SETTINGS),
                    *(f"/command line/flags/{command}: --{name.lower().replace('_', '-')}" for command in ('server', 'gateway') for name in REMOVED_SETTINGS),
+                   '/command line/flags/sim: --upgrade-from',
                    '/command line/flags/restore: --wait-for-replicas', '/command line/flags/rescue: --wait-for-replicas')
 
 
