@@ -233,6 +233,12 @@ static void idle(struct sim *s, struct sim_client *c)
     client_wake(s, c, draw_exp(&c->prng, THINK_US_MEAN));
 }
 
+/* The checker asks the node for a request's group, which an empty node does not know until it has its layout. */
+static bool knows_groups(const struct sim_node *n)
+{
+    return n->up && strcmp(keyspace_layout_name(n->node), "pending") != 0;
+}
+
 void keyspace_next(struct sim *s, struct sim_client *c)
 {
     uint32_t node = sim_random_process(s, &c->prng);
@@ -247,7 +253,7 @@ void keyspace_next(struct sim *s, struct sim_client *c)
     if (s->healed || keyspace_is_subscriber(s, c) || prng_chance(&c->prng, 30000)) {
         client_close(s, c);
     }
-    if (!s->nodes[c->conn < 0 ? node : c->node].up || (s->healed && !cache_serves(s, node)) ||
+    if (!knows_groups(&s->nodes[c->conn < 0 ? node : c->node]) || (s->healed && !cache_serves(s, node)) ||
         (c->conn < 0 && !client_connect(s, c, node))) {
         client_close(s, c);
         idle(s, c);

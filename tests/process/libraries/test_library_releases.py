@@ -18,6 +18,9 @@ from traits import traits
 TRAITS = traits(tier='extended')
 
 LAST_RELEASE, TOO_OLD = 'd033241', '5c298e9'
+# These scenarios of the last release rely on what the changelog lists as changed: the setting STRICT_REDIS=no, and
+# that a transaction stops at a limit.
+INTENDED_BREAKS = ('a_commit_that_is_larger_than_the_whole_quota_fails_its_job', 'a_commit_that_stops_halfway_is_not_repeated')
 
 
 def pass_a_lock_on(stage: Stage) -> None:
@@ -131,4 +134,4 @@ def test_the_libraries_of_the_last_release_pass_their_scenarios() -> None:
         run('ninja', '-C', 'build', 'tests/client/scenario_driver')
         shutil.copy(BINARY, f'{source}/build/synaxis')
         print(run(sys.executable, 'tests/process/run.py', '--binary', 'build/synaxis', '--slow', str(SLOW), '--jobs', '2',
-                  '--tier', 'full', '--filter', '^test_library_scenarios'))
+                  '--tier', 'full', '--filter', f'^test_library_scenarios(?!.*({"|".join(INTENDED_BREAKS)})$)'))

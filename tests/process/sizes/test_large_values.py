@@ -9,7 +9,7 @@ import tempfile
 import threading
 import time
 
-from harness import CALM, HEAVY, SLOW, Cluster, Skip, expect_error, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, SLOW, Cluster, Skip, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.backups import back_up, restore
 from support.large_values import MB, PATIENT, error_of, get, owed, put, read_bulk, value_of
@@ -206,6 +206,7 @@ def test_large_values_through_a_node_without_a_replica():
 
 
 def test_large_values_are_in_a_backup():
+    needs_one_program('it cannot open what this program restores')
     needs_raft('a backup of it is another test')
     with Cluster(3, env=PATIENT) as cluster, Cluster(3, env=CALM, start=False) as other:
         wait_raised(cluster)
