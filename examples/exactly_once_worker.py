@@ -37,10 +37,10 @@ def credit(client: Redis, message: dict[str, Any]) -> None:
         transaction.hincrby(BALANCES, account, int(cents))
         transaction.execute_command("QUEUE.PUBLISH", CONFIRMATIONS, message["id"], "KEY", account)
         replies = transaction.execute(raise_on_error=False)
-    for command, reply in zip(("QUEUE.ACK", "HINCRBY", "QUEUE.PUBLISH"), replies):
+    for command, reply in zip(("HINCRBY", "QUEUE.PUBLISH"), replies[1:]):
         if isinstance(reply, Exception):
             # The other commands took effect, so record what a repair needs, and stop before more payments fail.
-            sys.exit(f"{message['id']} ({cents} cents to {account}) was committed, but its {command} failed: {reply}")
+            sys.exit(f"{message['id']} ({cents} cents to {account}) is a dead letter, because its {command} failed: {reply}")
     logging.info("%s credited %s cents to %s", message["id"], cents, account)
 
 

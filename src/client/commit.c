@@ -17,10 +17,13 @@ struct commit {
     bool ended;        /* The server has ended the attempt's transaction. */
 };
 
-/* The reply to EXEC in a full database begins like this. */
-static const char ABORTED_FOR_ROOM[] = "EXECABORT Transaction discarded because of: OOM ";
-/* No waiting can cure a refusal that says this. */
-static const char OVERSIZED[] = "; the transaction is larger than that whole limit";
+bool failed_for_lack_of_room(void)
+{
+    const char *text = client_failure()->text;
+    bool is_wrapped = client_failed_with("EXECABORT") && strstr(text, "discarded because of: OOM ") != NULL;
+    return (client_failed_with("OOM") || client_failed_with("FULL") || is_wrapped) &&
+           strstr(text, "is larger than that whole limit") == NULL;
+}
 
 static void on_reply(void *arg, uint32_t i, slice_t reply)
 {
@@ -64,10 +67,18 @@ static enum synaxis_status persist(struct connection *c, struct commit *t, struc
         status = attempt(c, t, deadline_ms);
         *unknown = status == SYNAXIS_UNKNOWN ? *client_failure() : *unknown;
     } while ((status == SYNAXIS_UNKNOWN || status == SYNAXIS_UNAVAILABLE) && pause_before_retry(deadline_ms));
-    bool is_wrapped = client_failed_with("EXECABORT") && strstr(client_failure()->text, ABORTED_FOR_ROOM) != NULL;
-    t->no_room = status == SYNAXIS_REFUSED && (failed_for_lack_of_room() || is_wrapped) &&
-                 strstr(client_failure()->text, OVERSIZED) == NULL;
+    t->no_room = status == SYNAXIS_REFUSED && failed_for_lack_of_room();
     return status;
+}
+
+static bool is_dead_letter(const struct synaxis_reply *ack)
+{
+    return ack->type == SYNAXIS_REPLY_ERROR && strncmp(ack->string, "DEADLETTER ", strlen("DEADLETTER ")) == 0;
+}
+
+static bool is_settled(const struct synaxis_reply *ack)
+{
+    return ack->integer == 1 || is_dead_letter(ack);
 }
 
 /* Repeating is safe, because the receipt lets only one attempt succeed. The caller always frees *replies. */
@@ -88,7 +99,7 @@ static enum synaxis_status run(struct consumer *c, struct commit *t, struct syna
     }
     struct synaxis_reply *array = NULL;
     status = status == SYNAXIS_OK ? reply_return(buf_slice(&t->result), &array) : status;
-    if (status == SYNAXIS_OK && (array->count != t->count - 1 || array->elements[array->count - 1].integer != 1)) {
+    if (status == SYNAXIS_OK && (array->count != t->count - 1 || !is_settled(&array->elements[array->count - 1]))) {
         status = client_fail(SYNAXIS_UNKNOWN, "the transaction has run, but did not confirm the acknowledgement");
     }
     *replies = array;
@@ -119,24 +130,27 @@ void worker_log(const struct worker *w, const char *text)
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
-/* Logs each command that has failed, with its key but no values. Returns the result of the commit. */
+/* Logs each command that has failed, with its key but no values. Returns the result of the commit. The
+ * acknowledgement's reply follows the last element of `replies`. */
 static enum synaxis_status log_errors(struct consumer *c, const struct synaxis_statement *commands,
                                       const struct synaxis_reply *replies)
 {
+    /* Below cluster version 13, the message is acknowledged nevertheless. */
+    const char *fate =
+        is_dead_letter(&replies->elements[replies->count]) ? "is a dead letter, because" : "was acknowledged, but";
     struct failure first = {0}, f;
     for (size_t i = 0; i < replies->count; i++) {
         if (replies->elements[i].type == SYNAXIS_REPLY_ERROR) {
             const char *error = replies->elements[i].string;
             slice_t name = shown_argument(&commands[i], 0), key = shown_argument(&commands[i], 1);
-            snprintf(f.text, sizeof f.text,
-                     "the message %s was acknowledged, but command %zu of its commit (%.*s %.*s) failed: %s",
-                     c->message.id, i + 1, (int)name.len, name.ptr, (int)key.len, key.ptr, error);
+            snprintf(f.text, sizeof f.text, "the message %s %s command %zu of its commit (%.*s %.*s) failed: %s",
+                     c->message.id, fate, i + 1, (int)name.len, name.ptr, (int)key.len, key.ptr, error);
             snprintf(f.code, sizeof f.code, "%.*s", (int)strcspn(error, " "), error);
             first = first.text[0] == '\0' ? f : first;
             worker_log(c->worker, f.text);
         }
     }
-    if (!c->worker->options.strict_commit || first.text[0] == '\0') {
+    if (first.text[0] == '\0') {
         return SYNAXIS_OK;
     }
     *client_failure() = first;

@@ -54,7 +54,7 @@ enum synaxis_status {
     SYNAXIS_NO_RESOURCES = 9, /* This process is out of memory, threads or file descriptors. */
     SYNAXIS_STOPPED = 10,     /* The `stop` flag was set. */
     SYNAXIS_LOAD_FAILED = 11, /* The loader of synaxis_cache_get_or_fill() returned NULL. */
-    SYNAXIS_PARTIAL = 12,     /* A command of a commit failed. The others ran, and the message is acknowledged. */
+    SYNAXIS_PARTIAL = 12,     /* A command of a commit failed. The others ran, and the message is a dead letter. */
 };
 
 /* Returns a sentence about this thread's latest failure. It is valid until the thread's next call. */
@@ -388,7 +388,7 @@ struct synaxis_work_options {
     /* Receives a sentence about each failed command of a commit, and about a full database at most every 10 s. It runs
      * on a handler's thread, with the handler's `arg`. By default the sentence goes to standard error. */
     void (*log)(const char *text, void *arg);
-    bool strict_commit; /* Makes synaxis_message_commit() return SYNAXIS_PARTIAL if a command fails. */
+    bool strict_commit; /* Has no effect: synaxis_message_commit() always reports a failed command. */
     /* If a message's previous delivery timed out, it may have crashed a process, so its last deliveries run while all
      * other handlers wait. Set this to 1 to run them like any other. */
     uint64_t no_isolation;
@@ -434,12 +434,12 @@ struct synaxis_statement {
  * SYNAXIS_DONE counts as SYNAXIS_RETRY. A lost delivery gives SYNAXIS_REFUSED with the code STALERECEIPT.
  * If a full database refuses the transaction, the call waits for room, which does not count against the time limit. If
  * the worker stops or the delivery is lost meanwhile, it fails with the code OOM or FULL, and the message goes back
- * without using up a delivery, whatever the handler returns.
+ * without using up a delivery, whatever the handler returns. A transaction above the whole limit fails at once.
  * To commit with keys, a topic must be in their Raft group, as it is by default.
  * *replies, which the caller frees, has an element for each command; `replies` may be NULL. As in Redis, a command that
- * fails has an error as its element, and does not undo the others, so the message is not delivered again. The error is
- * logged. With the option `strict_commit` the result is SYNAXIS_PARTIAL, which describes the first error and leaves
- * *replies NULL. The handler's outcome is then ignored too. */
+ * fails does not undo the others, so the message becomes a dead letter instead of being delivered again. The result is
+ * then SYNAXIS_PARTIAL, which describes the first error and leaves *replies NULL. The handler's outcome is ignored too.
+ */
 enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size_t count,
                                            const struct synaxis_statement *commands, struct synaxis_reply **replies);
 

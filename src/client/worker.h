@@ -133,11 +133,8 @@ void *membership_run(void *arg);
  * and is cleared. */
 void consumer_retire_name(struct consumer *c, uint64_t limit_ms);
 
-/* Returns true if this thread's latest failure means that the database is full. */
-static inline bool failed_for_lack_of_room(void)
-{
-    return client_failed_with("OOM") || client_failed_with("FULL");
-}
+/* Returns true if this thread's latest failure means that the database is full, and that waiting can help. */
+bool failed_for_lack_of_room(void);
 
 /* Logs this thread's latest failure as a full database, and waits before the request is repeated. *pause_ms starts as 0
  * and grows. Returns false as soon as the worker stops or the consumer's delivery has expired. */

@@ -136,7 +136,7 @@ static enum verdict judge_batch(struct node *n, const struct node_group *g, cons
         allowed = !(u.flags & UNIT_LINE);
         for (struct step s; allowed && step_next(&steps, &s);) {
             has_commands |= s.kind == STEP_COMMAND;
-            allowed = s.kind == STEP_WATCH || s.kind == STEP_SERVICE_OP ||
+            allowed = s.kind == STEP_WATCH || s.kind == STEP_SERVICE_OP || s.kind == STEP_FAILED ||
                       (s.kind == STEP_COMMAND && is_client_command(n, s.few[0])) ||
                       (s.kind == STEP_HANDOVER && is_own_report(from, s.bytes));
         }

@@ -75,10 +75,12 @@
       "You have lost the lock. Stop the work that it protected, and acquire it again.")                                \
     X(FULL, 507,                                                                                                       \
       "The disk is full, or only its reserve is left. The command was not executed.",                                  \
-      "Free disk space. Reads and lock releases still work.")                                                          \
+      "Free disk space. Reads and lock releases still work. If the message contains \"is larger than that whole "      \
+      "limit\", only a higher limit helps.")                                                                           \
     X(OOM, 507,                                                                                                        \
       "CACHE_MEMORY, QUEUE_MEMORY, LOCK_MEMORY or the database's quota is full. The command was not executed.",        \
-      "Delete keys, give them a TTL, or raise the limit. CONFIG SET maxmemory overrides CACHE_MEMORY.")                \
+      "Delete keys, give them a TTL, or raise the limit. CONFIG SET maxmemory overrides CACHE_MEMORY. If the message " \
+      "contains \"is larger than that whole limit\", only a higher limit helps.")                                      \
     X(NOSCRIPT, 404, "The cluster has no script with this SHA-1 hash.", "Send the script's text with EVAL.")           \
     X(NOTBUSY, 409,                                                                                                    \
       "SCRIPT KILL found no running script.",                                                                          \
@@ -111,6 +113,10 @@
       "The receipt is no longer valid: the delivery was acknowledged, timed out, or went to another consumer. XACK "   \
       "returns 0 instead of this error.",                                                                              \
       "Stop processing the message, because another consumer may have it.")                                            \
+    X(DEADLETTER, 409,                                                                                                 \
+      "Another command of the transaction has failed, so this QUEUE.ACK has made its messages dead letters. The "      \
+      "remaining commands were executed.",                                                                             \
+      "Repair what the failed command should have stored, and then discard or redrive the dead letters.")              \
     X(EXECABORT, 400,                                                                                                  \
       "A command between MULTI and EXEC was refused, so the transaction was not executed.",                            \
       "Correct or remove the refused command; its own reply gives the reason.")                                        \

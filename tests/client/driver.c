@@ -228,7 +228,6 @@ static void do_work(void)
                                      .visibility_ms = number("visibility"),
                                      .time_limit_ms = number("limit"),
                                      .log = number("log") ? print_log : NULL,
-                                     .strict_commit = number("strict"),
                                      .stop = &stop};
     report(synaxis_queue_work(client, words[1], handle, NULL, &o), "");
 }

@@ -23,6 +23,7 @@ static const struct {
     {13, "A node that starts with an edited ACL_FILE refuses clients until it gets ACL LOAD or ACL SAVE."},
     {13, "A client that reads a blocking pop's reply slowly keeps its element, instead of being disconnected."},
     {13, "PUBLISH and PUBSUB NUMSUB in scripts count the subscribers of any number of channels."},
+    {13, "If a command fails in a transaction or script with QUEUE.ACK, the message becomes a dead letter."},
 };
 
 static void add_change(struct upgrade_check *k, uint64_t version, const char *text)

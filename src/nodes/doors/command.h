@@ -95,6 +95,9 @@ bool command_execute(struct call *c);
 /* Calls the command's handler. In a database other than 0, the handler sees names with the database prefix added. */
 void call_run(struct call *c);
 
+/* Sets door_slot.write_bytes, as call_run() does for a write. */
+void call_note_write_bytes(const struct call *c);
+
 /* Returns the reply with the prefix of the slot's database removed from its names. The result is either `reply` itself
  * or is valid until the next call. */
 slice_t reply_strip_db_prefix(struct node *n, const struct door_slot *slot, slice_t reply);

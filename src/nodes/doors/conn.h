@@ -71,6 +71,8 @@ struct door_slot {
     struct command_stats *stats;
     uint64_t began_ms; /* when the command began; valid if `stats` is set */
     uint64_t req;      /* sequence number of the request that will fill the slot, or 0 */
+    /* The size of a write's arguments, which shows whether a refusal for lack of room is permanent, or 0. */
+    uint64_t write_bytes;
     /* Where the slow log keeps the arguments of the command (slowlog.c), or 0. */
     uint64_t slowlog_position;
     /* HTTP only: converts the reply to a response. If NULL, the reply already is the complete response. */
@@ -90,9 +92,10 @@ struct door_slot {
     uint32_t name_hash;
     bool writes, writes_many;
     bool reads, reads_many;
-    uint8_t db;         /* the connection's database when the slot was reserved */
-    uint8_t subcommand; /* the part of `stats` that counts the command (command_stats_subcommand) */
-    bool audited;       /* its reply completes an audit line (audit_watch) */
+    uint8_t db;          /* the connection's database when the slot was reserved */
+    uint8_t subcommand;  /* the part of `stats` that counts the command (command_stats_subcommand) */
+    bool is_transaction; /* `write_bytes` are those of a refused transaction */
+    bool audited;        /* its reply completes an audit line (audit_watch) */
     /* If true, the reply is not written until conn_release_reply() is called (conn.holds_replies). */
     bool held;
     /* True once the slot has been filled. */
@@ -273,8 +276,9 @@ struct conn {
     /* The service that receives the argument above LIMIT_VALUE_BYTES that is arriving (long_args.c). NULL if there is
      * no such argument, or if it is being discarded. */
     const struct long_arg_ops *long_arg_ops;
-    struct buf long_error; /* if not empty, the error reply to the command with the long argument */
-    struct buf long_tail;  /* HTTP: the arguments after the long one, as RESP (http_long_body.c) */
+    uint64_t long_arg_bytes; /* the length of that argument */
+    struct buf long_error;   /* if not empty, the error reply to the command with the long argument */
+    struct buf long_tail;    /* HTTP: the arguments after the long one, as RESP (http_long_body.c) */
     /* The memory that large values hold while they are uploaded or downloaded, and that of subscriptions, watches,
      * blocked commands and long names. It counts towards CLIENT_MEMORY, but not towards output_max. */
     uint64_t long_bytes;

@@ -10,8 +10,20 @@
 #include "nodes/replicated/database_names.h"
 #include "utils/database.h"
 
+void call_note_write_bytes(const struct call *c)
+{
+    uint64_t bytes = c->conn->long_arg_bytes;
+    for (uint32_t i = 1; i < c->argc; i++) {
+        bytes += c->argv[i].len;
+    }
+    conn_slot(c->conn, c->slot)->write_bytes = bytes;
+}
+
 void call_run(struct call *c)
 {
+    if (c->cmd->flags & CMD_WRITE) {
+        call_note_write_bytes(c);
+    }
     if (c->cmd->flags & CMD_REPLY_AUDITED) {
         audit_watch(c);
     }

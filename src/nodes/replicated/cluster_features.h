@@ -130,6 +130,8 @@ enum {
     FEATURE_COMMAND_WORK_LIMIT = 13, /* The work limit fails one command of a transaction, and the others run. */
     FEATURE_FITTING_MEMORY = 13,     /* QUEUE_MEMORY and LOCK_MEMORY have defaults that fit beside the keys. */
     FEATURE_WHOLE_LISTINGS = 13,     /* Too long a LOCK.WAITGRAPH or SESSION.LIST fails, and the latter has AFTER. */
+    FEATURE_FAILED_COMMITS = 13,     /* A failed command turns its unit's QUEUE.ACKs into dead letters (held_acks.h). */
+    FEATURE_OVERSIZED_WRITES = 13,   /* A refusal says if the write is larger than its database's whole limit. */
     CLUSTER_VERSION_NEWEST = 13,
     /* The lowest version at which this release serves clients and links with peers. Older data is raised to it first
      * (base_node/membership/version_floor.h). */

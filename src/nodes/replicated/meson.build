@@ -80,6 +80,7 @@ service_files += files(
   'engine/execute_batch.c',
   'engine/execute_release.c',
   'engine/fenced_write.c',
+  'engine/held_acks.c',
   'engine/key_access.c',
   'engine/key_types.c',
   'engine/memory_admission.c',

@@ -58,9 +58,22 @@ const char *tenant_resource_name(enum tenant_resource resource)
     return NAMES[resource];
 }
 
-void tenant_put_refusal(struct buf *error, uint32_t database, enum tenant_resource resource)
+/* Removes the CRLF that ends an error, and returns it. Returns an empty string if there is none. */
+static const char *take_line_end(struct buf *error)
 {
     bool ends_line = error->len >= 2 && memcmp(error->ptr + error->len - 2, "\r\n", 2) == 0;
     error->len -= ends_line ? 2 : 0;
-    buf_printf(error, " (database %u, %s)%s", database, tenant_resource_name(resource), ends_line ? "\r\n" : "");
+    return ends_line ? "\r\n" : "";
+}
+
+void tenant_put_refusal(struct buf *error, uint32_t database, enum tenant_resource resource)
+{
+    const char *end = take_line_end(error);
+    buf_printf(error, " (database %u, %s)%s", database, tenant_resource_name(resource), end);
+}
+
+void tenant_put_oversize(struct buf *error, bool is_transaction)
+{
+    const char *end = take_line_end(error);
+    buf_printf(error, "; the %s is larger than that whole limit%s", is_transaction ? "transaction" : "write", end);
 }

@@ -89,4 +89,7 @@ const char *tenant_resource_name(enum tenant_resource resource);
  */
 void tenant_put_refusal(struct buf *error, uint32_t database, enum tenant_resource resource);
 
+/* Appends in the same way that no waiting can cure the refusal. Client libraries rely on these words. */
+void tenant_put_oversize(struct buf *error, bool is_transaction);
+
 #endif

@@ -153,24 +153,24 @@ def test_a_waiting_worker_fails_over():
                     stop(worker)
 
 
-def test_a_failed_command_of_a_commit_is_logged_and_its_message_is_acknowledged():
+def test_a_failed_command_of_a_commit_is_returned_and_makes_a_dead_letter():
     with single_node() as (node, client):
         client.cmd('SET', 'n', 'text')
-        for options, status in ('', 'OK'), ('log=1 strict=1', 'PARTIAL'):
+        for options, dead in ('', 2), ('log=1', 4):
             with Driver(node, stderr=subprocess.PIPE) as worker:
                 job = client.cmd('QUEUE.PUBLISH', '{n}jobs', 'commit')
                 worker.send(f'work {{n}}jobs visibility=3600000 {options}')
                 assert worker.event().startswith('job commit 1')
                 line = worker.event() if options else worker.process.stderr.readline()
-                assert f'{job} was acknowledged, but command 1 of its commit (INCR n) failed: ERR' in line, line
-                assert worker.event() == status
+                assert f'{job} is a dead letter, because command 1 of its commit (INCR n) failed: ERR' in line, line
+                assert worker.event() == 'PARTIAL'
                 worker.process.stderr.close()  # Logging must not raise SIGPIPE.
                 client.cmd('QUEUE.PUBLISH', '{n}jobs', 'commit')
                 assert worker.event().startswith('job commit 1')
                 worker.stop()
                 worker.result()
                 lag = client.cmd('QUEUE.LAG', '{n}jobs', 'GROUP', 'workers')
-                assert not any(lag[state] for state in ('ready', 'in_flight', 'waiting', 'dead')), lag
+                assert [lag[state] for state in ('ready', 'in_flight', 'waiting', 'dead')] == [0, 0, 0, dead], lag
 
 
 def test_a_message_that_is_handed_back_uses_up_no_delivery():

@@ -34,6 +34,13 @@ bool cache_sm_could_hold(const struct cache_sm *m, uint32_t database, uint64_t b
     return (quota == 0 || rest <= quota) && (limit == 0 || rest <= limit);
 }
 
+bool cache_sm_exceeds_whole_limit(const struct cache_sm *m, uint32_t database, uint64_t bytes)
+{
+    uint64_t quota = sm_quota_of(m, database);
+    uint64_t limit = m->node.limit == 0 && cache_sm_bound_is_provisional(m) ? 0 : sm_node_limit(m);
+    return (quota != 0 && bytes > quota) || (limit != 0 && bytes > limit);
+}
+
 enum tenant_level cache_sm_overdraft_level(const struct cache_sm *m, uint32_t database)
 {
     uint64_t drawn = cache_sm_overdrawn_bytes(m, database);

@@ -23,6 +23,9 @@ uint64_t cache_sm_overshoot(const struct cache_sm *m, uint32_t database, uint64_
 /* Returns false if `bytes` exceed the database's whole limit and its overdraft together. */
 bool cache_sm_could_hold(const struct cache_sm *m, uint32_t database, uint64_t bytes);
 
+/* Returns true if `bytes` would not fit even if all databases were empty. */
+bool cache_sm_exceeds_whole_limit(const struct cache_sm *m, uint32_t database, uint64_t bytes);
+
 /* Returns LEVEL_HALF_DRAWN or LEVEL_OVERDRAWN if the database is full and has used that much, else LEVEL_AMPLE. */
 enum tenant_level cache_sm_overdraft_level(const struct cache_sm *m, uint32_t database);
 

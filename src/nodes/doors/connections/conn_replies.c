@@ -116,8 +116,9 @@ static void count_refusal(struct node *n, slice_t error)
 
 static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t error)
 {
-    struct buf explained = {0}, translated = {0}, reply = {0};
+    struct buf explained = {0}, sized = {0}, translated = {0}, reply = {0};
     error = queue_explain_refusal(n, c, error, &explained);
+    error = queue_explain_oversize(n, c, slot, error, &sized);
     if (c->kind == DOOR_RESP) {
         error = strict_redis_error(conn_slot(c, slot), error, &translated);
     }
@@ -125,6 +126,7 @@ static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t e
     conn_answer(n, c, slot, strict_redis_reply(conn_slot(c, slot), error, &reply));
     buf_fini(&reply);
     buf_fini(&translated);
+    buf_fini(&sized);
     buf_fini(&explained);
 }
 

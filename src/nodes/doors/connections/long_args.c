@@ -51,6 +51,7 @@ size_t long_arg_begin(struct call *c, size_t used)
         fail(conn, buf_slice(c->reply));
     } else {
         conn->long_arg_ops = ops;
+        conn->long_arg_bytes = conn->resp.long_left;
         ops->begin(c, conn->resp.long_left);
     }
     return used;
@@ -80,7 +81,9 @@ enum long_arg_status long_arg_ready(struct call *c)
     if (conn->long_arg_ops == NULL && admission_delays_refusal(c->n, conn)) {
         return LONG_WAITS;
     }
-    conn_reply(c->n, conn, conn_alloc_slot(conn), buf_slice(&conn->long_error));
+    c->slot = conn_alloc_slot(conn);
+    call_note_write_bytes(c);
+    conn_reply(c->n, conn, c->slot, buf_slice(&conn->long_error));
     long_arg_end(c->n, conn);
     return LONG_FAILED;
 }
@@ -90,6 +93,7 @@ void long_arg_end(struct node *n, struct conn *c)
     if (c->long_arg_ops != NULL) {
         c->long_arg_ops->end(n, c);
         c->long_arg_ops = NULL;
+        c->long_arg_bytes = 0;
     }
     c->long_waits = false;
     buf_fini(&c->long_error);

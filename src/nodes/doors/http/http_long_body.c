@@ -51,6 +51,8 @@ static void finish(struct call *call)
     struct conn *c = call->conn;
     struct http_call h = {.n = call->n, .conn = c, .slot = c->next_slot - 1, .long_at = call->long_at};
     if (c->long_error.len > 0) {
+        call->slot = h.slot;
+        call_note_write_bytes(call);
         conn_reply(call->n, c, h.slot, buf_slice(&c->long_error));
     } else {
         http_command(&h, call->argv, call->argc, conn_slot(c, h.slot)->view);

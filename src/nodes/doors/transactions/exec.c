@@ -5,18 +5,18 @@
  * replies can be sent before that header, so they can be discarded if the transaction does not commit. */
 #include "nodes/doors/transactions/transaction.h"
 
-#include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/after_commit.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/stats/cross_slot_count.h"
+#include "nodes/replicated/engine/unit.h"
 #include "nodes/service_calls.h"
 #include "utils/array.h"
+#include "utils/compare.h"
 #include "utils/errors.h"
 #include "utils/number.h"
-#include "utils/settings/quotas.h"
 
 #include <stdlib.h>
 
@@ -45,6 +45,7 @@ static void transaction_free(struct transaction *t)
         release(&t->all[i]);
     }
     release(&t->error);
+    release(&t->own_error);
     release(&t->after_commit);
     release(&t->keys);
     release(&t->script_info);
@@ -173,6 +174,18 @@ static void release_orphaned_grants(struct node *n, struct transaction *t)
     }
 }
 
+/* Reads the result of the next operation. */
+static struct reply next_result(const struct transaction_operation *p, struct reader *results)
+{
+    slice_t result = reader_bytes(results);
+    if (p->service == SERVICE_QUEUE && result.len > 0 && result.ptr[0] == STEP_RESULT_DEAD_LETTER) {
+        return (struct reply){REPLY_REFUSED,
+                              SLICE_LIT("-DEADLETTER a command of the transaction failed, so the message is a dead "
+                                        "letter instead of being acknowledged: the other commands were executed\r\n")};
+    }
+    return reply_result(result);
+}
+
 static void reply_all(struct node *n, struct conn *c, struct transaction *t, slice_t results)
 {
     struct reader r = reader_of(results);
@@ -187,7 +200,7 @@ static void reply_all(struct node *n, struct conn *c, struct transaction *t, sli
         reply_header(n, c, t, slice_of(header, len + 2));
     }
     for (uint32_t i = 0; i < t->n_parts; i++) {
-        reply_part(n, c, &t->parts[i], reply_result(reader_bytes(&r)));
+        reply_part(n, c, &t->parts[i], next_result(&t->parts[i], &r));
     }
     if (as_one_array) {
         reply_as_array(n, c, t);
@@ -201,7 +214,7 @@ static bool results_are_valid(const struct transaction *t, slice_t results)
 {
     struct reader r = reader_of(results);
     for (uint32_t i = 0; i < t->n_parts && r.ok; i++) {
-        struct reply one = reply_result(reader_bytes(&r));
+        struct reply one = next_result(&t->parts[i], &r);
         r.ok = r.ok && reply_matches_format(&t->parts[i].form, t->n->opt.groups, one);
     }
     return reader_done(&r);
@@ -242,54 +255,21 @@ static void notify_refused(struct node *n, const struct transaction *t)
     }
 }
 
-/* Returns the memory that a database's keys could have if all databases were empty, or UINT64_MAX if it is unknown. */
-static uint64_t whole_key_limit(struct node *n, uint32_t db)
-{
-    uint64_t quota, shared = 0;
-    if (n->as_gateway != NULL) {
-        struct usage_row rows[USAGE_ROWS] = {0};
-        cluster_usage_merge_reports(n, rows);
-        quota = rows[db * RESOURCE_COUNT + RESOURCE_KEYS].quota;
-    } else {
-        const struct quotas *quotas;
-        quota = services_quotas(n, &quotas) ? quotas->bytes[RESOURCE_KEYS][db] : 0;
-        shared = services_memory_limits(n).effective;
-    }
-    return tenant_limit((struct tenant_budget){.limit = shared}, 0, quota);
-}
-
-/* Tells the client if waiting for room is useless. Only the memory for keys refuses a request for its own size, and
- * the transaction's messages and lock operations do not use it. `out` may hold the result. */
-static slice_t explain_oversize(const struct conn *c, const struct transaction *t, slice_t error, struct buf *out)
-{
-    buf_append_str(out, "\r\n");
-    tenant_put_refusal(out, t->db, RESOURCE_KEYS);
-    if (error.len < out->len || memcmp(error.ptr + error.len - out->len, out->ptr, out->len) != 0 || t->selects ||
-        t->args_bytes <= t->prepared_bytes || t->args_bytes - t->prepared_bytes <= whole_key_limit(t->n, t->db)) {
-        return error;
-    }
-    buf_clear(out);
-    if (queue_explain_refusal(t->n, c, error, out).ptr == error.ptr) {
-        buf_append_slice(out, error);
-    }
-    out->len -= strlen("\r\n");
-    buf_append_str(out, "; the transaction is larger than that whole limit\r\n");
-    return buf_slice(out);
-}
-
 /* Redis reports a full memory as EXECABORT. */
 static void reply_refused(struct node *n, struct conn *c, const struct transaction *t, slice_t error)
 {
-    struct buf explained = {0}, aborted = {0};
+    struct buf aborted = {0};
     enum error_word word;
-    error = explain_oversize(c, t, error, &explained);
+    /* Messages and lock operations do not use the memory for keys, and after SELECT several databases share the rest.
+     */
+    conn_slot(c, t->slot)->write_bytes = t->selects ? 0 : minus_or_zero(t->args_bytes, t->prepared_bytes);
+    conn_slot(c, t->slot)->is_transaction = true;
     if (c->kind == DOOR_RESP && error_find(error, &word) && word == ERROR_OOM) {
         buf_append_str(&aborted, "-EXECABORT Transaction discarded because of: ");
         buf_append(&aborted, error.ptr + 1, error.len - 1);
         error = buf_slice(&aborted);
     }
     conn_reply(n, c, t->slot, error);
-    buf_fini(&explained);
     buf_fini(&aborted);
 }
 
@@ -398,6 +378,8 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
     slice_t reply = buf_slice(c.later ? &conn_slot(c.conn, c.slot)->reply : c.reply);
     if (reply.len > 0 && reply.ptr[0] == '-' && !is_own_error(reply)) {
         transaction_abort(t, reply);
+    } else if (reply.len > 0 && reply.ptr[0] == '-' && t->own_error.len == 0) {
+        buf_append_slice(&t->own_error, reply);
     }
     if (!c.later && !c.again) {
         t->prepared_bytes += c.reply->len;

@@ -234,6 +234,7 @@ static void reply_queued(struct call *c, struct parked_call *parked)
     if (full && !is_behind) {
         call_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
         tenants_refuse(&c->n->tenants, c->reply, conn->db != 0 ? conn->db : database_of(c->argv[1]), RESOURCE_KEYS);
+        call_note_write_bytes(c);
         conn->multi_refused = true;
     } else if (full && (parked != NULL ? c->n->now_ms < parked->began_ms + CATCH_UP_MS
                                        : !conn->multi_state->has_waited && call_alone(c))) {

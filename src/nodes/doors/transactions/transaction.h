@@ -41,6 +41,7 @@ struct transaction {
     struct slot_span slots;
     /* If not empty, the error that aborted the transaction while it was prepared. Nothing is submitted. */
     struct buf error;
+    struct buf own_error;        /* the first error that this node has given to one command, while the others go on */
     struct buf all[SERVICE_IDS]; /* the encoded operations of each service, by service id (txn_ops.add_op) */
     struct transaction_operation *parts;
     uint32_t n_parts, cap_parts;

@@ -281,10 +281,10 @@ static enum space_need unit_need(struct node *n, struct node_group *g, struct ex
     enum space_need need = SPACE_BULK_DELETION;
     struct reader steps = reader_of(unit->steps);
     for (struct step s; need != SPACE_CONSUMES && step_next(&steps, &s);) {
-        enum space_need next = s.kind == STEP_COMMAND      ? command_need(n, x, &s)
-                               : s.kind == STEP_SERVICE_OP ? service_op_need(n, g, &s)
-                               : s.kind == STEP_WATCH      ? SPACE_FREES
-                                                           : SPACE_CONSUMES;
+        enum space_need next = s.kind == STEP_COMMAND                          ? command_need(n, x, &s)
+                               : s.kind == STEP_SERVICE_OP                     ? service_op_need(n, g, &s)
+                               : s.kind == STEP_WATCH || s.kind == STEP_FAILED ? SPACE_FREES
+                                                                               : SPACE_CONSUMES;
         need = next < need ? next : need;
     }
     return need;

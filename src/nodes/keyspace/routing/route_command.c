@@ -208,6 +208,10 @@ static bool transaction_may_begin(struct call *c)
 static void transaction_submit(struct call *c, struct transaction *t)
 {
     c->later = true;
+    if (t->own_error.len > 0 && t->writes && c->n->cluster_version >= FEATURE_FAILED_COMMITS &&
+        (t->all[SERVICE_QUEUE].len > 0 || t->unit_flags & UNIT_SCRIPTS)) {
+        step_put_failed(&t->steps, buf_slice(&t->own_error));
+    }
     (t->split.checks_elsewhere ? split_transaction_submit : route_queue_transaction)(t);
 }
 

@@ -83,7 +83,7 @@ slice_t queue_explain_refusal(struct node *n, const struct conn *c, slice_t erro
     enum tenant_resource resource;
     slice_t rest = parse_refusal(error, &db, &resource);
     /* A script can return any text, so the client must have access to the database that it names. */
-    if (rest.len == 0 || rest.ptr[0] == ';' ||
+    if (rest.len == 0 || text_after(rest, "; its ").len > 0 ||
         (db != c->db && access_is_confined(c) && !(access_databases(n, c, "QUEUE.INFO") >> db & 1))) {
         return error;
     }
@@ -103,5 +103,38 @@ slice_t queue_explain_refusal(struct node *n, const struct conn *c, slice_t erro
         buf_printf(out, "; its limit is the quota %s", quota_name(resource * DATABASES + db).text);
     }
     buf_append_slice(out, rest);
+    return buf_slice(out);
+}
+
+/* Returns what a database could use if all databases were empty, or UINT64_MAX if that is not known. Other programs may
+ * fill a disk for a while, so only its quota counts. */
+static uint64_t whole_limit(struct node *n, uint32_t db, enum tenant_resource resource)
+{
+    uint64_t shared = resource == RESOURCE_KEYS && n->as_gateway == NULL ? services_memory_limits(n).effective : 0;
+    if (resource == RESOURCE_KEYS && n->as_gateway != NULL) {
+        /* A member reports only the limit that remains beside the other databases. */
+        struct usage_row rows[USAGE_ROWS] = {0};
+        cluster_usage_merge_reports(n, rows);
+        shared = rows[db * RESOURCE_COUNT + resource].limit;
+        for (uint32_t other = 0; other < DATABASES && shared != 0; other++) {
+            shared += other != db ? rows[other * RESOURCE_COUNT + resource].used : 0;
+        }
+    }
+    return tenant_limit((struct tenant_budget){.limit = shared}, 0, usage_of(n, db, resource, false).quota);
+}
+
+slice_t queue_explain_oversize(struct node *n, const struct conn *c, uint64_t slot, slice_t error, struct buf *out)
+{
+    const struct door_slot *s = conn_slot(c, slot);
+    uint32_t db = 0;
+    enum tenant_resource resource;
+    slice_t rest = parse_refusal(error, &db, &resource);
+    if (rest.len == 0 || (resource != RESOURCE_KEYS && resource != RESOURCE_DISK) ||
+        text_after(rest, "whole limit").len > 0 || (db != c->db && access_is_confined(c)) ||
+        s->write_bytes <= whole_limit(n, db, resource)) {
+        return error;
+    }
+    buf_append_slice(out, error);
+    tenant_put_oversize(out, s->is_transaction);
     return buf_slice(out);
 }

@@ -3,6 +3,7 @@
 
 #include "nodes/replicated/engine/space_need.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/replicated/machine/engine_machine.h"
 #include "utils/compare.h"
 
 static const char *const OPTIONAL_STORES[] = {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
@@ -55,6 +56,9 @@ uint32_t disk_find_refused(const struct execution *x, const struct command *cmd,
 bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out)
 {
     budget_put_disk_refusal(out, db, x->env.levels->disk[db]);
+    if (x->current.is_oversized) {
+        tenant_put_oversize(out, false);
+    }
     return false;
 }
 
@@ -94,6 +98,8 @@ bool disk_check_growth(struct command_context *c, slice_t name, uint64_t bytes)
     u->expects_memory |= is_paused || limit.unit_bytes % 2 == 1;
     u->exhausted = EXHAUSTED_MEMORY;
     u->disk_refused = (uint8_t)(database_of(name) + 1);
+    uint64_t quota = c->run->env.engine->policies.quotas.bytes[RESOURCE_DISK][database_of(name)];
+    u->is_oversized = quota != 0 && bytes > quota;
     c->reply->len = c->reply_start;
     return disk_refuse(c->run, database_of(name), c->reply);
 }

@@ -11,6 +11,7 @@
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/fenced_write.h"
+#include "nodes/replicated/engine/held_acks.h"
 #include "nodes/replicated/engine/reply_limits.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/request_memory.h"
@@ -205,9 +206,12 @@ bool unit_service_part(const struct unit *u, uint8_t service, struct buf *part)
 /* Appends the length-prefixed reply of a lock or queue operation. */
 static void run_service_op(struct execution *x, const struct step *s, bool is_validated, struct buf *out)
 {
+    execution_use_service(x, s->service);
+    if (s->service == SERVICE_QUEUE && held_acks_add(x, s->bytes, out)) {
+        return;
+    }
     struct buf part = {0};
     add_to_part(&part, s);
-    execution_use_service(x, s->service);
     writer_apply_part(writer_of(x), s->service, buf_slice(&part), is_validated, out);
     buf_fini(&part);
 }
@@ -294,6 +298,9 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
         refuse(out, "OOM", "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
         if (x->env.version >= FEATURE_TENANTS) {
             tenant_put_refusal(out, x->current.full_database, RESOURCE_KEYS);
+        }
+        if (x->current.is_oversized) {
+            tenant_put_oversize(out, true);
         }
         return UNIT_REFUSED;
     }
@@ -424,7 +431,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         if (++steps->count == KEPT_STEPS) {
             steps->others = r;
         }
-        commands += s->kind != STEP_WATCH;
+        commands += s->kind != STEP_WATCH && s->kind != STEP_FAILED;
         if (s->kind == STEP_WATCH) {
             x->current.reads_cached_state = true;
             changed = changed || (cache_sm_changed_since(store, s->bytes, x->env.now_ms, s->index, s->was) &&
@@ -436,7 +443,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         } else if (s->kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && in_entry(x) &&
                    service_has_steps(s->service)) {
             services |= 1u << s->service;
-        } else {
+        } else if (s->kind != STEP_FAILED || x->env.version < FEATURE_FAILED_COMMITS) {
             return refuse_malformed(out);
         }
     }
@@ -601,6 +608,9 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
         if ((out->len - body > UNIT_REPLY_BYTES || u->exhausted == EXHAUSTED_REPLY) &&
             u->unit->steps.ptr[0] != STEP_HANDOVER) {
             status = unit_limit_reply(x, status, out, body);
+        }
+        if (x->held_acks.len > 0) {
+            held_acks_apply(x, status, out, body);
         }
         finish_services(x);
     }

@@ -3,6 +3,7 @@
 #ifndef SYN_NODES_REPLICATED_ENGINE_EXECUTION_H
 #define SYN_NODES_REPLICATED_ENGINE_EXECUTION_H
 
+#include "nodes/queue_node/machine/offset_set.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/replicated/engine/exec_env.h"
@@ -72,6 +73,7 @@ struct unit_state {
     uint16_t other_group;
     uint16_t admitted_databases; /* a bit for each database whose memory limit it may exceed */
     uint8_t full_database;       /* the one that was last refused memory */
+    bool is_oversized;           /* That write is larger than the database's whole limit. */
     uint64_t range_bytes;        /* the estimated size of the ranges for which its reply has placeholders */
     uint64_t cause;              /* what its invalidations name as their cause (write_cause.h) */
     uint64_t version;            /* the version that the key of a UNIT_LINE had */
@@ -141,6 +143,10 @@ struct execution {
     slice_t absent_keys;     /* see SCRIPT_INFO_REDIRECTED */
     struct buf keys_read;    /* by the current unit, if it is UNIT_TRACKED or a prediction */
     struct buf notes;        /* of the current unit (unit_notes.h) */
+    /* The queue operations that the current unit holds back, and hashes of the deliveries that they end (held_acks.h).
+     */
+    struct buf held_acks;
+    struct offset_set held_deliveries;
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
     struct buf line_writes, other_writes;

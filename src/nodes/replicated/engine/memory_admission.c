@@ -45,6 +45,8 @@ bool memory_has_room(struct execution *x, uint32_t database, uint64_t bytes)
 void memory_note_refusal(struct execution *x, uint32_t database, uint64_t bytes)
 {
     x->current.full_database = (uint8_t)database;
+    x->current.is_oversized =
+        x->env.version >= FEATURE_OVERSIZED_WRITES && cache_sm_exceeds_whole_limit(x->env.keys, database, bytes);
     if (in_entry(x) && !unit_awaits_memory(&x->current)) {
         report_memory_refused(x, database, bytes);
     }
@@ -57,6 +59,9 @@ bool memory_refuse(struct command_context *c, uint32_t database, uint64_t bytes)
     command_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
     if (c->run->env.version >= FEATURE_TENANTS) {
         tenant_put_refusal(c->reply, database, RESOURCE_KEYS);
+    }
+    if (c->run->current.is_oversized) {
+        tenant_put_oversize(c->reply, false);
     }
     return false;
 }

@@ -222,7 +222,7 @@ static bool has_only_scripts(const struct execution *x)
     struct reader steps = reader_of(x->current.unit->steps);
     bool only_scripts = true;
     for (struct step s; only_scripts && step_next(&steps, &s);) {
-        only_scripts = is_script(x, &s);
+        only_scripts = is_script(x, &s) || s.kind == STEP_FAILED;
     }
     return only_scripts;
 }

@@ -13,6 +13,7 @@
  * - lock or queue operation: u8 2, u8 service, u8 is a query, `bytes` operation.
  * - blocking pop (`STEP_HANDOVER`): u8 4, `bytes` operation (wait_request.c).
  * - order guard: u8 5, u64 sequence number of the earlier batch.
+ * - failed command: u8 6, `bytes` error.
  * - WATCH: u8 3, u64 log index, u8 state at that index, `bytes` key.
  * - reply: u64 log index, `bytes` results, then for each write through a copy: u8 owned, u64 term, u64 message
  *   number; after reads, the calls of their scripts.
@@ -191,6 +192,12 @@ void step_put_handover(struct buf *out, slice_t op)
     buf_put_bytes(out, op);
 }
 
+void step_put_failed(struct buf *out, slice_t error)
+{
+    buf_put_u8(out, STEP_FAILED);
+    buf_put_bytes(out, error);
+}
+
 /* Reads a STEP_COMMAND after its kind. */
 static inline bool read_command(struct reader *r, struct step *s)
 {
@@ -231,7 +238,7 @@ bool step_next(struct reader *r, struct step *s)
         s->service = reader_u8(r);
         s->query = reader_u8(r) != 0;
         s->bytes = reader_bytes(r);
-    } else if (s->kind == STEP_HANDOVER) {
+    } else if (s->kind == STEP_HANDOVER || s->kind == STEP_FAILED) {
         s->bytes = reader_bytes(r);
     } else {
         s->index = reader_u64(r);

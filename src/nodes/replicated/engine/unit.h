@@ -39,7 +39,7 @@ struct batch {
 
 enum unit_flags {
     UNIT_NEW_CLIENT = 1,  /* The unit is its client's first in this batch. A client's units are consecutive. */
-    UNIT_TRANSACTION = 2, /* The result has a length-prefixed reply for each step other than STEP_WATCH. */
+    UNIT_TRANSACTION = 2, /* The result has a length-prefixed reply for each command and operation. */
     UNIT_SCRIPTS = 4,     /* The unit may run scripts. */
     /* The unit is one write to its one declared key, and the sender's cached copy of that key awaits the result. */
     UNIT_LINE = 8,
@@ -68,7 +68,11 @@ enum step_kind {
     STEP_WATCH,    /* A condition of the transaction: the key has not changed since an entry. */
     STEP_HANDOVER, /* An operation for a blocking pop (handover.h). It is the only step of its unit. */
     STEP_AFTER,    /* The only step of a guard (guard_put). step_next() does not read it. */
+    STEP_FAILED,   /* The error of a transaction's command that the client's node has refused. It has no result. */
 };
+
+/* This replaces the queue_code in the result of a QUEUE.ACK whose messages have become dead letters (held_acks.h). */
+enum { STEP_RESULT_DEAD_LETTER = 255 };
 
 enum { STEP_FEW_ARGUMENTS = 8 };
 
@@ -84,7 +88,7 @@ struct step {
     bool query;
     uint64_t index; /* of a WATCH condition: the entry, and the CACHE_WAS_* bits */
     uint8_t was;
-    slice_t bytes;                   /* the length-prefixed arguments, the operation, or the watched key */
+    slice_t bytes;                   /* the length-prefixed arguments, the operation, the watched key or the error */
     slice_t few[STEP_FEW_ARGUMENTS]; /* the first arguments of a command, of which there is at least one */
 };
 
@@ -154,6 +158,7 @@ void step_put_command(struct buf *out, uint32_t db, uint32_t large_arg, const sl
 void step_put_service_op(struct buf *out, uint8_t service, bool query, slice_t op);
 void step_put_watch(struct buf *out, slice_t key, uint64_t index, uint8_t was);
 void step_put_handover(struct buf *out, slice_t op);
+void step_put_failed(struct buf *out, slice_t error);
 
 /* Reads the next step. Returns false after the last one, and also clears r->ok if the step is malformed. */
 bool step_next(struct reader *r, struct step *s);
