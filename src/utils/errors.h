@@ -91,6 +91,8 @@
       "Stay within the limit; docs/limits.md lists all of them.")                                                      \
     X(NOKEY, 404, "The key does not exist, or it has expired.", "Read the value from its source, and set the key.")    \
     X(NOTOPIC, 404, "The topic does not exist.", "Create the topic, or publish to it, which creates it.")              \
+    X(NOBATCH, 409, "No open batch of that name can take another member in the topic's Raft group. Nothing was stored.", \
+      "Publish the batch's last message first, with AFTER, and give all its topics the same hash tag.")  \
     X(DUPLICATE, 409,                                                                                                  \
       "A publish with NX has the ID of an earlier one, which may have been cancelled since. Nothing was stored.",      \
       "To publish another message, choose a new ID.")                                                                  \

@@ -123,6 +123,10 @@ enum {
     LIMIT_CHECKPOINT_CHUNKS = 80 * 1000,               /* of a group's messages where nodes may lie; its state is a list of at most 98,000 parts */
     LIMIT_ORDERED_BACKLOG = 16 * 1000 * 1000,      /* four bytes a message are kept in memory of an ORDERED partition */
     LIMIT_NACK_REASON_BYTES = 4096,                /* fits a stack trace; LIMIT_REASON_BYTES before cluster version 11 */
+    LIMIT_OUTCOME_DAYS = 366,                      /* the OUTCOME of a message */
+    LIMIT_RESULT_TYPE_BYTES = 32,                  /* the TYPE of a result */
+    LIMIT_BATCH_MEMBERS = 1000 * 1000 * 1000,      /* the count of AFTER */
+    LIMIT_WAIT_IDS = 50 * 1000,                    /* in one QUEUE.WAIT */
     LIMIT_STATE_IDS = 1000,                        /* in one QUEUE.STATE */
     LIMIT_SCAN_RECORDS = 10000,                    /* examined by one QUEUE.SCAN */
     LIMIT_GROUPS_PER_PARTITION = 1024,             /* each holds messages back and is looked at when one is consumed */

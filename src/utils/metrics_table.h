@@ -109,6 +109,12 @@
     X(QUEUE_REDRIVEN_TOTAL, COUNTER, "synaxis_queue_redriven_total", NONE, "Dead letters made available again.")          \
     X(QUEUE_EXPIRED_TOTAL, COUNTER, "synaxis_queue_expired_total", NONE,                                               \
       "Messages that RETENTION or MAXAGE deleted before every consumer group had consumed them.")                      \
+    X(QUEUE_OUTCOMES_EVICTED_TOTAL, COUNTER, "synaxis_queue_outcomes_evicted_total", NONE, \
+      "Outcomes of messages that were forgotten before their time, because they had used up their share of room.") \
+    X(QUEUE_OUTCOMES_MEMORY_BYTES, GAUGE, "synaxis_queue_outcomes_memory_bytes", NONE, \
+      "The memory that the outcomes of messages take on this node.") \
+    X(QUEUE_OUTCOMES_DISK_BYTES, GAUGE, "synaxis_queue_outcomes_disk_bytes", NONE, \
+      "An upper bound of the payloads and results that outcomes keep on this node's disk.") \
     X(QUEUE_STALE_RECEIPTS_TOTAL, COUNTER, "synaxis_queue_stale_receipts_total", NONE,                                 \
       "Acknowledgements and rejections whose receipt was no longer valid.")                                            \
     X(QUEUE_CONSUMER_GROUPS, GAUGE, "synaxis_queue_consumer_groups", NONE,                                             \

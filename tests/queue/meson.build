@@ -23,6 +23,8 @@ test('queue_fence', executable('test_queue_fence', 'test_queue_fence.c', depende
 test('queue_size', executable('test_queue_size', 'test_queue_size.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('key_streams', executable('test_key_streams', 'test_key_streams.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('offset_set', executable('test_offset_set', 'test_offset_set.c', dependencies : [queue_dep, cmocka_dep]), suite : 'queue')
+test('row_table', executable('test_row_table', 'test_row_table.c', dependencies : queue_dep), suite : 'queue')
+test('queue_outcomes', executable('test_queue_outcomes', 'test_queue_outcomes.c', dependencies : queue_world_dep), suite : 'queue', timeout : 300)
 test('queue_txn', executable('test_queue_txn', 'test_queue_txn.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 queue_model_test = executable('test_queue_model', 'test_queue_model.c', 'queue_model.c', dependencies : queue_world_dep)
 test('queue_model', queue_model_test, suite : ['queue', 'slow'], timeout : 300)

@@ -124,7 +124,7 @@ static void deliver(struct model *m, struct model_group *g, uint64_t offset, uin
     c->generation = g->generation;
     c->at_ms = m->now + m->config.visibility_ms;
     c->consumer = consumer;
-    *d = (struct delivery){{part, g->generation, offset, 0}, c->deliveries, {0, 0}, ENDING_UNKNOWN};
+    *d = (struct delivery){{part, g->generation, offset, 0}, c->deliveries, {0, 0}, ENDING_UNKNOWN, false};
     d->previous = c->deliveries > 1 && test_cluster_version() >= FEATURE_DELIVERY_ENDINGS ? c->ending : ENDING_UNKNOWN;
 }
 

@@ -13,6 +13,7 @@
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/topics.h"
 #include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 
 enum { LIAR = 3, OTHER = 1, INCARNATION = 5, MANY = WORLD_TOPIC, ONE = 8, GONE = 9, NODE = 4 };
 
@@ -100,6 +101,9 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
     case QUEUE_OP_MEMORY:
         buf_put_u8(b, 0);
         break;
+    case QUEUE_OP_EVICT:
+        queue_put_evict(b, 0, (struct outcome_usage){0});
+        break;
     case QUEUE_OP_TRIM:
     case QUEUE_OP_PURGE:
         queue_put_trim(b, &(struct queue_trim){.topic = topic});
@@ -133,7 +137,7 @@ static bool is_authorized(uint32_t kind, uint64_t origin, uint64_t topic)
     struct buf b = {0};
     queue_put_head(&b, &(struct queue_head){
                            .kind = (enum queue_op_kind)kind, .req = {origin, origin != 0 ? 7 : 0}, .low = origin != 0});
-    if (topic != 0 || kind == QUEUE_OP_MEMORY) {
+    if (topic != 0 || kind == QUEUE_OP_MEMORY || kind == QUEUE_OP_EVICT) {
         put_body(&b, kind, topic);
     }
     bool yes = queue_authorize(w.sm, buf_slice(&b), liar());
@@ -154,7 +158,7 @@ static void authorization_of_every_kind(void **state)
         [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
         [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_PURGE] = QUEUE_ALLOW_CLIENT,
         [QUEUE_OP_CONTROL] = QUEUE_ALLOW_CLIENT,       [QUEUE_OP_MEMORY] = QUEUE_ALLOW_EMPTY,
-        [QUEUE_OP_RAISE_FENCE] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_RAISE_FENCE] = QUEUE_ALLOW_CLIENT,   [QUEUE_OP_EVICT] = QUEUE_ALLOW_EMPTY,
     };
     (void)state;
     /* This fails when a kind of operation is added. Decide whether a Byzantine node may propose it, and list it

@@ -21,6 +21,7 @@ static struct queue_out *out_for(struct node *n, const struct node_group *g, con
     struct queue_out *out = &queue_here(n)->out;
     queue_sm_set_wall(queue_machine(g)->sm, e->wall_ms);
     out->want_events = n->trace.on;
+    out->want_departures = group_queue(g)->n_waiting_replies > 0 && replies_await_outcomes(g);
     return out;
 }
 
@@ -38,7 +39,10 @@ static void take_messages(struct node *n, struct node_group *g, struct queue_out
         const struct queue_trimmed *t = &out->trimmed[i];
         queue_log_trim(log, t->topic, t->partition, t->start);
     }
-    out->n_appended = 0;
+    if (out->n_departed > 0) {
+        replies_wake_departed(g, out);
+    }
+    out->n_appended = out->n_departed = 0;
     out->n_trimmed = 0;
     if (out->n_events > 0) {
         queue_trace(n, g, out);
@@ -303,6 +307,7 @@ void queue_deliver(struct node *n, struct node_group *g)
     }
     leader_entry_applied(g, &group_queue(g)->due);
     leader_entry_applied(g, &group_queue(g)->memory);
+    leader_entry_applied(g, &group_queue(g)->eviction);
     leader_entry_applied(g, &group_queue(g)->adoption);
     leader_entry_applied(g, &group_queue(g)->topics_due);
     if (group_queue(g)->rewrites.index != 0) {

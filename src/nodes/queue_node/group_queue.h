@@ -41,6 +41,7 @@ struct group_queue {
     bool has_logged_damage;       /* This and the next belong to queue_compaction.c. */
     uint64_t tidied_file_bytes;   /* group_space.file_bytes when the group was last idle */
     struct leader_entry memory;   /* QUEUE_OP_MEMORY */
+    struct leader_entry eviction; /* QUEUE_OP_EVICT */
     struct leader_entry adoption; /* legacy/replay/stream_adoption.c, as the next */
     bool adoption_asks;
     struct { uint64_t bytes, last_ms; } creating[DATABASES]; /* proposed here and not yet applied (queue_usage.c) */
@@ -112,6 +113,7 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
  *   PENDING    u32 n PENDING_ROWs
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
  *   STATES, SCAN  see machine/queue_states.h. SCAN has its offset and its state in `first`, and its `records` in last.ms
+ *   DESCRIBE, ENDED  see machine/queue_description.h. ENDED has its place in `first` and `last`
  *   SLOTS      a struct slot_report (machine/queue_limits.h) of the consumer group `name`
  *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
  *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/replay/stream_adoption.c */
@@ -180,6 +182,12 @@ void replies_go_on(struct node *n, struct node_group *g);
 uint64_t replies_deadline(const struct group_queue *q);
 void replies_free(struct group_queue *q);
 void replies_drop(struct node *n, struct node_group *g, node_id_t from, bool reads_only);
+
+/* outcome_replies.c */
+/* Returns true if some QQ_DESCRIBE is waiting, so that applies must report their departures. */
+bool replies_await_outcomes(const struct node_group *g);
+/* Makes the next replies_go_on continue the replies that wait for a message which has ended in these applies. */
+void replies_wake_departed(struct node_group *g, const struct queue_out *out);
 
 /* queue_node/queries.c. False: it reads messages, reply_to_query answers it. */
 bool queue_query_execute(struct node *n, struct node_group *g, const struct queue_query *q, struct buf *reply);

@@ -23,7 +23,16 @@ queue_log_lib = static_library('queue_log',
   include_directories : src_inc)
 queue_log_dep = declare_dependency(link_with : queue_log_lib, include_directories : src_inc, dependencies : [utils_dep])
 queue_files = legacy_replay_files['queue'] + files(
+  'machine/job_options.c',
   'machine/offset_set.c',
+  'machine/queue_batches.c',
+  'machine/queue_description.c',
+  'machine/queue_jobs.c',
+  'machine/queue_jobs_snapshot.c',
+  'machine/queue_outcomes.c',
+  'machine/queue_seek.c',
+  'machine/queue_unique.c',
+  'machine/row_table.c',
   'machine/queue_authorize.c',
   'machine/queue_budget.c',
   'machine/queue_check.c',
@@ -86,6 +95,9 @@ queue_lib = static_library('queue',
   include_directories : src_inc)
 queue_dep = declare_dependency(link_with : [queue_lib, queue_log_lib], include_directories : src_inc, dependencies : [dedup_dep, communication_dep, utils_dep])
 service_files += files(
+  'doors/cmd_queue_wait.c',
+  'outcome_replies.c',
+  'outcome_share.c',
   'claim_requests.c',
   'claims.c',
   'directory_streams.c',

@@ -22,7 +22,7 @@
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
 
-static void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
+void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
 {
     struct queue_message row = *m;
     row.offset = offset;
@@ -76,8 +76,7 @@ static enum queue_log_got queue_read_message(struct node_group *g, struct messag
     return got;
 }
 
-/* Reads the next message of a reply. If the reply may not grow by it yet, the result is QUEUE_LOG_LOADING. */
-static enum queue_log_got read_next(struct node_group *g, struct message_reply *f, uint32_t partition, uint64_t offset, struct queue_message *m)
+enum queue_log_got reply_read_next(struct node_group *g, struct message_reply *f, uint32_t partition, uint64_t offset, struct queue_message *m)
 {
     if (f->size != REPLY_LONG && f->out.len <= FILL_BYTES_MAX) {
         enum queue_log_got got = queue_read_message(g, NULL, f->topic, partition, offset, m);
@@ -125,7 +124,7 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
             continue;
         }
         struct queue_message m;
-        enum queue_log_got got = read_next(g, f, d.receipt.partition, d.receipt.offset, &m);
+        enum queue_log_got got = reply_read_next(g, f, d.receipt.partition, d.receipt.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             f->at = (size_t)(before - f->in.ptr);
             return false;
@@ -138,8 +137,15 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
         if (got != QUEUE_LOG_OK) {
             m = (struct queue_message){.flags = MESSAGE_GONE, .id = d.id};
         }
+        struct buf with_headers = {0};
+        if (queue_machine(g)->sm->batches.count > 0 && got == QUEUE_LOG_OK) {
+            reply_add_batch_headers(g, f->topic, d.receipt.partition, &m, &with_headers);
+        }
         queue_put_delivery(&f->out, &d);
         reply_put_message(&f->out, d.receipt.offset, &m);
+        if (with_headers.ptr != NULL) {
+            buf_fini(&with_headers);
+        }
         f->count++;
         f->left--;
     }
@@ -195,7 +201,7 @@ static bool step_range(struct node_group *g, struct message_reply *f, const stru
     const struct queue_query *q = &f->query;
     uint32_t missed = 0;
     range_bounds(g, f, p);
-    if (q->count == 0 && q->wait_ms > 0 && f->next < f->last && queue_sm_needs(queue_machine(g)->sm, f->topic, q->partition, f->next, f->last - 1)) {
+    if (q->count == 0 && q->wait_ms > 0 && f->next < f->last && queue_sm_stores(queue_machine(g)->sm, f->topic, q->partition, f->next, f->last - 1)) {
         reply_put_message(&f->out, f->next, &(struct queue_message){.flags = MESSAGE_GONE});
         f->count++;
     }
@@ -204,7 +210,7 @@ static bool step_range(struct node_group *g, struct message_reply *f, const stru
         struct queue_message m;
         enum queue_log_got got = QUEUE_LOG_GONE;
         if (!queue_sm_deleted(queue_machine(g)->sm, f->topic, q->partition, offset)) {
-            got = read_next(g, f, q->partition, offset, &m);
+            got = reply_read_next(g, f, q->partition, offset, &m);
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
@@ -238,7 +244,7 @@ static bool step_fetch(struct node_group *g, struct message_reply *f)
         struct queue_message m;
         enum queue_log_got got = QUEUE_LOG_GONE;
         if (f->out.len < FILL_BYTES_MAX && !queue_sm_deleted(queue_machine(g)->sm, f->topic, f->query.partition, offset)) {
-            got = read_next(g, f, f->query.partition, offset, &m);
+            got = reply_read_next(g, f, f->query.partition, offset, &m);
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
@@ -273,7 +279,7 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
             break;
         }
         struct queue_message m;
-        enum queue_log_got got = q->omits_bodies ? QUEUE_LOG_GONE : read_next(g, f, q->partition, o.d.offset, &m);
+        enum queue_log_got got = q->omits_bodies ? QUEUE_LOG_GONE : reply_read_next(g, f, q->partition, o.d.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             return false;
         }
@@ -325,6 +331,9 @@ static bool lost_its_key(struct node_group *g, const struct message_reply *f)
 
 bool reply_step_query(struct node_group *g, struct message_reply *f)
 {
+    if (f->query.kind == QQ_DESCRIBE) {
+        return reply_step_describe(g, f);
+    }
     struct partition_info p;
     bool follows_key = f->key.len > 0 && f->count == 0;
     const struct topic *t = follows_key ? queue_topic_named(queue_machine(g)->sm, f->key) : NULL;
@@ -457,6 +466,8 @@ void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_
     f->until_ms = q->wait_ms > 0 ? n->now_ms + q->wait_ms : 0;
     if (q->kind == QQ_RANGE) {
         f->key = q->topic != 0 && q->wait_ms > 0 ? f->query.ids : f->query.name;
+    } else if (q->kind == QQ_DESCRIBE && q->wait_ms > 0) {
+        f->key = f->query.name;
     }
     if (f->key.len > 0) {
         reader_add(g, f);
@@ -518,6 +529,7 @@ void replies_free(struct group_queue *q)
     }
     if (q->readers != NULL) {
         name_index_fini(&q->readers->by_key);
+        name_index_fini(&q->readers->by_connection);
         free(q->readers);
     }
 }

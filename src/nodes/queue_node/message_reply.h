@@ -1,5 +1,5 @@
-/* A reply with messages that is being built. Only message_replies.c, reply_admission.c and stream_readers.c use it.
- */
+/* A reply with messages that is being built. Only message_replies.c, outcome_replies.c, reply_admission.c and
+ * stream_readers.c use it. */
 #ifndef SYN_NODES_QUEUE_NODE_MESSAGE_REPLY_H
 #define SYN_NODES_QUEUE_NODE_MESSAGE_REPLY_H
 
@@ -26,12 +26,15 @@ struct message_reply {
     bool waiting; /* counted in n_waiting_replies */
     uint64_t until_ms;
     uint64_t remind_ms; /* when its node is reminded to send the next query, or 0 */
-    slice_t key;        /* XREAD: the key whose stream it reads, whichever that is; otherwise empty */
+    slice_t
+        key; /* XREAD: the key whose stream it reads, whichever that is. QUEUE.WAIT: its connection. Otherwise empty */
     struct name_entry of_key;
-    struct timer timer; /* is armed while the reply is in idle_readers */
-    bool found_nothing; /* Its last step showed that only a change of its key can give it entries. */
-    bool is_perishable; /* Its stream entries could be deleted, so it may be built before its receiver has room. */
-    bool is_captured;   /* It is complete, and counts in group_queue.captured_bytes until it is sent. */
+    struct list of_waits; /* QUEUE.WAIT: in stream_readers.waits */
+    bool lacks_message;   /* QQ_DESCRIBE: the message at `next` has all its rows but the last. */
+    struct timer timer;   /* is armed while the reply is in idle_readers */
+    bool found_nothing;   /* Its last step showed that only a change of its key can give it entries. */
+    bool is_perishable;   /* Its stream entries could be deleted, so it may be built before its receiver has room. */
+    bool is_captured;     /* It is complete, and counts in group_queue.captured_bytes until it is sent. */
     struct buf out;
     size_t count_at;
     uint32_t count;
@@ -46,12 +49,27 @@ struct message_reply {
 
 /* The replies of one group that have a key. */
 struct stream_readers {
-    struct name_index by_key;
+    struct name_index by_key, by_connection; /* those of XREAD, and those of QUEUE.WAIT */
+    struct list waits;                       /* the latter again */
     struct timer_wheel deadlines;
 };
 
 /* Continues the reply to a query. Returns true if it is complete. */
 bool reply_step_query(struct node_group *g, struct message_reply *f);
+
+/* Does that for QQ_DESCRIBE. */
+bool reply_step_describe(struct node_group *g, struct message_reply *f);
+
+/* Reads the next message of a reply from f->topic. If the reply may not grow by it yet, the result is
+ * QUEUE_LOG_LOADING. */
+enum queue_log_got reply_read_next(struct node_group *g, struct message_reply *f, uint32_t partition, uint64_t offset,
+                                   struct queue_message *m);
+
+void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m);
+
+/* If a message is the last of a batch, this gives it the batch's counts as headers. Its new body is then in `body`. */
+void reply_add_batch_headers(const struct node_group *g, uint64_t topic, uint32_t partition, struct queue_message *m,
+                             struct buf *body);
 
 /* Makes replies_go_on() continue the reply at this time, or earlier. */
 void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t at_ms);
@@ -80,6 +98,9 @@ void reader_remove(struct group_queue *q, struct message_reply *f);
 
 /* Hides a reply from replies_go_on() until its key changes or the time has come. */
 void reader_set_idle(struct group_queue *q, struct message_reply *f, uint64_t until_ms);
+
+/* Makes the next replies_go_on() continue a reply, if it is idle. */
+void reader_wake(struct group_queue *q, struct message_reply *f);
 
 /* Returns the idle replies whose time has come to group_queue.message_replies. */
 void readers_wake_due(struct group_queue *q, uint64_t now_ms);

@@ -5,7 +5,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/queue_limits.h"
-#include "nodes/queue_node/machine/queue_states.h"
+#include "nodes/queue_node/machine/queue_description.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 
 #include "nodes/service_calls.h"
@@ -252,6 +252,8 @@ static void states_query(struct node_group *g, const struct queue_query *q, uint
     struct state_query of = {.sm = queue_machine(g)->sm, .topic = q->topic, .now_log_ms = now, .group = q->name};
     if (q->kind == QQ_STATES) {
         queue_put_states(&of, q->count < LIMIT_STATE_IDS ? q->count : LIMIT_STATE_IDS, q->ids, reply);
+    } else if (q->kind == QQ_ENDED) {
+        queue_put_ended(&of, (struct outcome_place){q->first.ms, q->first.seq, q->last.ms, q->last.seq}, q->count < LIMIT_STATE_IDS ? q->count : LIMIT_STATE_IDS, reply);
     } else {
         uint64_t records = q->last.ms < LIMIT_SCAN_RECORDS ? q->last.ms : LIMIT_SCAN_RECORDS;
         queue_put_scan(&of, &(struct state_scan){q->partition, q->count, q->first.ms, records, (uint8_t)q->first.seq}, reply);
@@ -278,6 +280,7 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_INFO:
     case QQ_PENDING: partition_query(g, q, now, reply); return true;
     case QQ_STATES:
+    case QQ_ENDED:
     case QQ_SCAN: states_query(g, q, now, reply); return true;
     case QQ_SLOTS: queue_sm_report_slots(queue_machine(g)->sm, q->topic, q->name, reply); return true;
     case QQ_STREAM: stream_query(g, q->name, reply); return true;

@@ -4,7 +4,7 @@
 #include "nodes/queue_node/queue_reply_format.h"
 
 #include "nodes/queue_node/group_queue.h"
-#include "nodes/queue_node/machine/queue_states.h"
+#include "nodes/queue_node/machine/queue_description.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 
 /* Expands a row's list of fields into its format. */
@@ -94,6 +94,8 @@ static struct reply_format query_format(slice_t request)
         [QQ_STATES] = "b{[=" FORMAT(STATE_ROW) "]}",
         [QQ_SCAN] = "b{[" FORMAT(STATE_ROW) "]qq}",
         [QQ_SLOTS] = "b{qqwwwwwwwbb}",
+        [QQ_DESCRIBE] = "b{[" FORMAT(DESCRIPTION_ROW) FORMAT(STATE_ROW) FORMAT(JOB_DETAILS_ROW) MESSAGE "]}",
+        [QQ_ENDED] = "b{[" FORMAT(OUTCOME_PLACE_ROW) FORMAT(STATE_ROW) "]}",
     };
     struct queue_query q;
     bool ok = queue_query_decode(request, &q);

@@ -219,7 +219,7 @@ static void chunk_lost(void *arg, uint64_t topic, uint32_t partition, uint64_t f
     struct buf op = {0}, offsets = {0};
     /* A rewritten chunk may span millions of finished messages, which are skipped in growing steps. */
     for (uint64_t offset = first, step = 1; offset <= last;) {
-        bool is_needed = queue_sm_needs(queue_machine(l->r->g)->sm, topic, partition, offset, offset + step - 1);
+        bool is_needed = queue_sm_stores(queue_machine(l->r->g)->sm, topic, partition, offset, offset + step - 1);
         if (is_needed && step == 1) {
             buf_put_u64(&offsets, offset);
         }
@@ -228,6 +228,9 @@ static void chunk_lost(void *arg, uint64_t topic, uint32_t partition, uint64_t f
     }
     struct queue_erase o = {queue_sm_topic_now(queue_machine(l->r->g)->sm, topic), partition,
                             (uint32_t)(offsets.len / sizeof first), buf_slice(&offsets), false};
+    if (o.n == 0) { /* Only outcomes have kept the chunk. They report what is left of them. */
+        return;
+    }
     l->reseed->lost_messages += o.n;
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_ERASE});
     queue_put_erase(&op, &o);

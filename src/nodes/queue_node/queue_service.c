@@ -14,6 +14,7 @@
 #include "nodes/queue_node/queue_compaction.h"
 #include "nodes/service_calls.h"
 #include "nodes/queue_node/doors/limit_survey.h"
+#include "nodes/queue_node/outcome_share.h"
 #include "nodes/queue_node/queue_memory.h"
 #include "nodes/queue_node/queue_usage.h"
 #include "nodes/queue_node/machine/queue_sizes.h"
@@ -165,7 +166,7 @@ void queue_before_install(struct node *n, struct node_group *g)
 static void leader_changed(struct node *n, struct node_group *g)
 {
     group_queue(g)->due = group_queue(g)->topics_due = group_queue(g)->adoption = group_queue(g)->memory =
-        (struct leader_entry){0};
+        group_queue(g)->eviction = (struct leader_entry){0};
     queue_claims_drop(g, 0);
     memset(group_queue(g)->creating, 0, sizeof group_queue(g)->creating);
     replies_drop(n, g, 0, true);
@@ -179,6 +180,7 @@ static void cron(struct node *n, struct node_group *g)
     queue_sm_measure(queue_machine(g)->sm); /* This keeps the work for one poll of the metrics small. */
     queue_sm_rank_topics(queue_machine(g)->sm);
     queue_memory_duty(n, g);
+    outcome_share_duty(n, g);
     limit_survey_duty(n, g);
     queue_claims_serve(n, g);
     if (n->now_ms >= group_queue(g)->tidy_ms) {
@@ -273,7 +275,7 @@ static enum space_need space_needed(slice_t payload)
         deletes_topic = kind == QUEUE_OP_DROP;
         frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_OPEN ||
                 kind == QUEUE_OP_GROUP || kind == QUEUE_OP_SEEK || kind == QUEUE_OP_PURGE || kind == QUEUE_OP_CONTROL ||
-                kind == QUEUE_OP_MANAGE_STREAM;
+                kind == QUEUE_OP_MANAGE_STREAM || kind == QUEUE_OP_EVICT;
         break;
     case SERVICE_TOPICS:
         deletes_topic = kind == TOPIC_OP_DELETE || kind == TOPIC_OP_CONFIRM;

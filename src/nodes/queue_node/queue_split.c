@@ -3,6 +3,7 @@
  * Each child copies the parent's state machine, which has no payloads, and drops what it does not own. It then collects
  * its messages as a follower does from a leader's snapshot, so each message is copied at most once. */
 #include "nodes/base_node/recovery/reshard.h"
+#include "nodes/queue_node/machine/queue_batches.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/queue_log_merge.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
@@ -20,6 +21,12 @@ static void collect_foreign(void *arg, uint64_t topic, slice_t name, const struc
     if (shard_map_follow(f->map, f->original, name) != f->group) {
         buf_put_u64(&f->ids, topic);
     }
+}
+
+static uint32_t group_of_topic(void *arg, slice_t name)
+{
+    const struct foreign_topics *f = arg;
+    return shard_map_follow(f->map, f->original, name);
 }
 
 static void drop_foreign(struct node *n, const struct node_group *g)
@@ -80,6 +87,14 @@ void queue_split(struct group_split *s)
         split_fail(s, STORE_MISMATCH,
                    "its streams have an older format: restore without --shards, start the cluster, and reshard a new "
                    "backup of it");
+        return;
+    }
+    const struct shard_map *map = &s->n->layout.splits;
+    struct foreign_topics topics = {.map = map, .original = shard_map_ancestor(map, s->parent->id, 0)};
+    if (batches_would_split(parent->sm, group_of_topic, &topics)) {
+        split_fail(s, STORE_MISMATCH,
+                   "the topics of an unfinished batch would end up in different groups: restore without --shards, "
+                   "let the batch end or cancel it, and reshard a new backup");
         return;
     }
     /* The topic directory stays in group 0, and is left out of the copies. */

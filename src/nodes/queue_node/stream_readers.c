@@ -5,6 +5,11 @@
 
 #include "utils/alloc.h"
 
+static struct name_index *index_of(const struct group_queue *q, const struct message_reply *f)
+{
+    return f->query.kind == QQ_DESCRIBE ? &q->readers->by_connection : &q->readers->by_key;
+}
+
 void reader_add(struct node_group *g, struct message_reply *f)
 {
     struct group_queue *q = group_queue(g);
@@ -12,15 +17,26 @@ void reader_add(struct node_group *g, struct message_reply *f)
     if (q->readers == NULL) {
         q->readers = xcalloc(1, sizeof *q->readers);
         wheel_init(&q->readers->deadlines, n->now_ms);
+        list_init(&q->readers->waits);
     }
     timer_init(&f->timer);
-    name_index_add(&q->readers->by_key, &f->of_key, f->key, n->hash_key);
+    list_init(&f->of_waits);
+    if (f->query.kind == QQ_DESCRIBE) { /* It replaces the earlier ones of its connection. */
+        for (struct name_entry *e = name_index_find(&q->readers->by_connection, f->key); e != NULL;
+             e = name_index_next(e)) {
+            CONTAINER_OF(e, struct message_reply, of_key)->until_ms = 0;
+            reader_wake(q, CONTAINER_OF(e, struct message_reply, of_key));
+        }
+        list_push_back(&q->readers->waits, &f->of_waits);
+    }
+    name_index_add(index_of(q, f), &f->of_key, f->key, n->hash_key);
 }
 
 void reader_remove(struct group_queue *q, struct message_reply *f)
 {
     wheel_cancel(&q->readers->deadlines, &f->timer);
-    name_index_remove(&q->readers->by_key, &f->of_key);
+    list_remove(&f->of_waits);
+    name_index_remove(index_of(q, f), &f->of_key);
 }
 
 void reader_set_idle(struct group_queue *q, struct message_reply *f, uint64_t until_ms)
@@ -31,8 +47,7 @@ void reader_set_idle(struct group_queue *q, struct message_reply *f, uint64_t un
     wheel_set(&q->readers->deadlines, &f->timer, until_ms);
 }
 
-/* Makes the next replies_go_on() continue a reply, if it is idle. */
-static void reader_wake(struct group_queue *q, struct message_reply *f)
+void reader_wake(struct group_queue *q, struct message_reply *f)
 {
     if (timer_armed(&f->timer)) {
         wheel_cancel(&q->readers->deadlines, &f->timer);

@@ -132,6 +132,9 @@ enum {
     FEATURE_WHOLE_LISTINGS = 13,     /* Too long a LOCK.WAITGRAPH or SESSION.LIST fails, and the latter has AFTER. */
     FEATURE_FAILED_COMMITS = 13,     /* A failed command turns its unit's QUEUE.ACKs into dead letters (held_acks.h). */
     FEATURE_OVERSIZED_WRITES = 13,   /* A refusal says if the write is larger than its database's whole limit. */
+    FEATURE_OUTCOMES = 13,           /* Messages can have outcomes, unique keys and batches (queue_jobs.h). */
+    FEATURE_LATE_ACKS = 13,          /* A delivery that has timed out can be acknowledged until the next one. */
+    FEATURE_SPARING_SEEKS = 13,      /* A seek to an offset or a time keeps delayed and unfinished messages. */
     CLUSTER_VERSION_NEWEST = 13,
     /* The lowest version at which this release serves clients and links with peers. Older data is raised to it first
      * (base_node/membership/version_floor.h). */

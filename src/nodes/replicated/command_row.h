@@ -196,7 +196,8 @@ static inline bool command_uses_engine(const struct command *cmd)
     return cmd->exec != NULL && !(cmd->traits & (TRAIT_OWN_HANDLER | TRAIT_SCRIPTS_ONLY));
 }
 
-/* A value of name_spec.reply_names: every string in the reply is a name or begins with one. */
+/* A value of name_spec.reply_names: every string in the reply is a name or begins with one. In a map, only the field
+ * "id" is. */
 #define REPLY_NAMES_STRINGS "*"
 
 /* A value of name_spec.reply_names: the reply pairs each stream's name with its entries, as XREAD's does. */

@@ -113,7 +113,7 @@ static bool strip(struct prefix_stripper *s, const char *reply_names)
         return strip_streams(s);
     }
     while (reader_left(&s->r) > 0 && ok) {
-        ok = strip_next(s, strings, &v) && (v.type != RT_MAP || strip_fields(s, v.count, reply_names));
+        ok = strip_next(s, strings, &v) && (v.type != RT_MAP || strip_fields(s, v.count, strings ? "id" : reply_names));
     }
     return ok;
 }

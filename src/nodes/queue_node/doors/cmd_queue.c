@@ -389,7 +389,7 @@ static bool publish_options(struct call *c, uint32_t from, struct publish_option
 static void publish_one(struct call *c, struct topic_ref *t, slice_t payload, const struct publish_options *o, struct gather *all, uint32_t at)
 {
     struct publish_item it = publish_item_of(payload, o, c->n->wall_ms, &queue_doors(c->n)->body);
-    it.user = o->id.len > 0 ? access_id_user(c) : 0;
+    it.user = o->id.len > 0 || o->has_job ? access_id_user(c) : 0;
     it.partition = topic_partition_of(c->n, t, o->has_key ? &o->key : NULL, o->id);
     publish_add(c, t, &it, all, at);
 }
@@ -418,6 +418,10 @@ static void handle_queue_publishbatch(struct call *c)
         return;
     }
     if (!publish_options(c, 3 + (uint32_t)count, &o)) {
+        return;
+    }
+    if (o.has_job && (o.job.unique.key != 0 || o.job.after.key != 0)) {
+        call_error(c, "ERR", "syntax error: UNIQUE and AFTER belong to one message, so use QUEUE.PUBLISH");
         return;
     }
     slice_t batch_id = o.id;
@@ -642,9 +646,9 @@ static const struct command ROWS[] = {
     {"QUEUE.DELETE", 2, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message, and returns topic:partition:offset once a majority of the replicas has it on disk. Creates the topic if it does not exist. With NX, a repeated ID fails with DUPLICATE.",
-     "topic payload [KEY key] [ID id | IDEM id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), queue_publish_command, TRAIT_SCRIPTS_ONLY},
+     "topic payload [KEY key] [ID id | IDEM id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token] [OUTCOME milliseconds] [GROUP group] [UNIQUE name] [BATCH name] [AFTER name count]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), queue_publish_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, and returns a result for each. With ID, the messages get the IDs id/0, id/1 and so on, so that the command is safe to repeat.",
-     "topic numpayloads payload [payload ...] [KEY key] [ID id | IDEM id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES}), .expansion = publishbatch_expansion},
+     "topic numpayloads payload [payload ...] [KEY key] [ID id | IDEM id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token] [OUTCOME milliseconds] [GROUP group] [BATCH name]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES}), .expansion = publishbatch_expansion},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",
      "Delivers messages to a consumer, which joins its consumer group automatically. A message is delivered again unless it is acknowledged in time. With SHARED, any idle consumer gets the next message, instead of each having its own partitions.",
      "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds] [SHARED] [PREVIOUS]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id"), .traits = TRAIT_TAKES_TURN},

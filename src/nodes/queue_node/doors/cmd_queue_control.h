@@ -35,6 +35,11 @@ struct named_message *arg_message_ids(struct call *c, const struct topic_ref *t,
 uint32_t put_messages_of_raft_group(struct buf *out, const struct named_message *messages, uint32_t count,
                                     uint32_t raft_group);
 
+/* Appends the STATE_FIELD_COUNT fields of a message's state to a map. Its reason is `error`, unless that is empty. */
+enum { STATE_FIELD_COUNT = 8 };
+struct state_row;
+void put_state_fields(struct buf *b, slice_t topic, uint32_t partition, const struct state_row *row, slice_t error);
+
 /* Returns true if the topic with which the command began has a partition in this Raft group. */
 bool multi_has_group(const struct multi *m, uint32_t raft_group);
 

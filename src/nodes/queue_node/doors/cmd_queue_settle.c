@@ -21,18 +21,23 @@ static void end_settled(struct multi *m, struct buf *reply)
 }
 
 /* A receipt may name a partition of an earlier or later topic with this name. Any Raft group of `t` can tell which. */
-static void settle(struct call *c, struct topic_ref *t, slice_t group, const struct receipt *receipts, uint32_t n, const struct settle_item *like)
+static void settle(struct call *c, struct topic_ref *t, slice_t group, const struct settle_item *items, uint32_t n)
 {
     struct multi *m = multi_new(c, NULL, settled, end_settled);
     buf_append_slice(&m->name, group);
-    buf_append_slice(&m->side, like->reason);
+    buf_append_slice(&m->side, items->reason);
     gather_expect(&m->g, n);
     for (uint32_t i = 0; i < n; i++) {
-        struct queued_write *w = xmalloc(sizeof *w);
-        w->target = (struct write_target){.topic = t, .all = &m->g, .partition = receipts[i].partition % t->config.partitions};
+        struct queued_write *w = xmalloc(sizeof *w + items[i].data.len + items[i].type.len);
+        w->target = (struct write_target){.topic = t, .all = &m->g, .partition = items[i].receipt.partition % t->config.partitions};
         w->consumer_group = buf_slice(&m->name);
-        w->settlement = *like;
-        w->settlement.receipt = receipts[i];
+        w->settlement = items[i];
+        if (items[i].data.len > 0) {
+            w->settlement.data.ptr = memcpy(w->bytes, items[i].data.ptr, items[i].data.len);
+        }
+        if (items[i].type.len > 0) {
+            w->settlement.type.ptr = memcpy(w->bytes + items[i].data.len, items[i].type.ptr, items[i].type.len);
+        }
         w->settlement.reason = buf_slice(&m->side);
         write_queue_add(c, w);
     }
@@ -50,14 +55,14 @@ static void handle_settle(struct call *c, enum settle_kind kind)
     if (t == NULL) {
         return;
     }
-    struct receipt *receipts = xmalloc(a.n_receipts * sizeof *receipts);
-    if (queue_parse_receipts(&p, a.n_receipts, t->config.partitions, receipts)) {
-        settle(c, t, a.group, receipts, a.n_receipts, &a.item);
-    } else if (c->deferred == NULL && c->transaction == NULL && queue_parse_receipts(&p, a.n_receipts, LIMIT_PARTITIONS, receipts)) {
+    struct settle_item *items = xmalloc(a.n_receipts * sizeof *items);
+    if (queue_parse_receipts(&p, &a, t->config.partitions, items)) {
+        settle(c, t, a.group, items, a.n_receipts);
+    } else if (c->deferred == NULL && c->transaction == NULL && queue_parse_receipts(&p, &a, LIMIT_PARTITIONS, items)) {
         topic_invalidate(t, t->id); /* The topic may have been created again, with more partitions. */
         call_topic(c, c->argv[1], WANT_TOPIC);
     }
-    free(receipts);
+    free(items);
 }
 
 static void handle_queue_ack(struct call *c)
@@ -334,13 +339,13 @@ static void handle_queue_forget(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries, so that the consumer group does not receive their messages again. Returns their number, or fails with STALERECEIPT if none of the receipts is valid.",
-     "topic GROUP group receipt [receipt ...]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_ack_command, TRAIT_SCRIPTS_ONLY},
+    {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries, so that the consumer group does not receive their messages again. Returns their number, or fails with STALERECEIPT if none of the receipts is valid. Options apply to the receipt before them.",
+     "topic GROUP group receipt [RESULT result [TYPE type]] [OUTCOME milliseconds] [EARLY] [receipt ...]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_ack_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.NACK", -5, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(NACK), handle_queue_nack, "queue",
      "Rejects a delivery, so that the message is delivered again, optionally after a delay. With SILENT, the attempt is not counted. With FATAL, the message becomes a dead letter at once.",
      "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_nack_command, TRAIT_SCRIPTS_ONLY},
-    {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Sets the visibility deadline of a delivery to the given number of milliseconds from the present.",
-     "topic GROUP group receipt milliseconds", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_extend_command, TRAIT_SCRIPTS_ONLY},
+    {"QUEUE.EXTEND", -6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Sets the visibility deadline of a delivery to the given number of milliseconds from the present, and may store its progress.",
+     "topic GROUP group receipt milliseconds [PROGRESS progress]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_extend_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
      "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds). A bare number from 10^12 on is a time. A time in another unit is refused.",
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},

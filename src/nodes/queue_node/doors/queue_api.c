@@ -7,8 +7,9 @@
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 
 static const struct command_table *const COMMANDS[] = {
-    &cmd_queue_rows,       &cmd_queue_settle_rows, &cmd_queue_control_rows, &cmd_queue_fence_rows,
-    &cmd_queue_query_rows, &cmd_queue_states_rows, STREAM_COMMAND_TABLES,   NULL};
+    &cmd_queue_rows,       &cmd_queue_settle_rows, &cmd_queue_control_rows,
+    &cmd_queue_fence_rows, &cmd_queue_query_rows,  &cmd_queue_states_rows,
+    &cmd_queue_wait_rows,  STREAM_COMMAND_TABLES,  NULL};
 
 static const struct route_table *const ROUTES[] = {&http_queue_routes, &http_queue_control_routes, NULL};
 

@@ -117,7 +117,7 @@ static void finish(struct node *n, struct fence_round *round, bool is_fenced)
         struct held_reply held = round->replies[i];
         buf_clear(&reply);
         if (is_fenced) {
-            put_message_id(&reply, topic_name(held.target.topic), held.target.partition, held.offset);
+            put_published(&reply, topic_name(held.target.topic), held.target.partition, held.offset, held.target.form);
         } else {
             resp_error(&reply, "UNCERTAIN",
                        "the message was stored, but some partitions may still accept an older FENCE token: retry with "

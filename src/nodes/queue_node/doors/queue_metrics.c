@@ -3,6 +3,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/outcome_share.h"
 #include "nodes/queue_node/queue_usage.h"
 #include "nodes/queue_node/queue_compaction.h"
 #include "nodes/queue_node/queue_service.h"
@@ -81,6 +82,7 @@ static void put_counted(struct metrics *m, const struct queue_sm_stats *s, const
     metrics_set(m, METRIC_QUEUE_DEAD_LETTERS_TOTAL, s->dead_lettered);
     metrics_set(m, METRIC_QUEUE_REDRIVEN_TOTAL, s->redriven);
     metrics_set(m, METRIC_QUEUE_EXPIRED_TOTAL, s->expired);
+    metrics_set(m, METRIC_QUEUE_OUTCOMES_EVICTED_TOTAL, s->evicted_outcomes);
     metrics_set(m, METRIC_QUEUE_STALE_RECEIPTS_TOTAL, s->stale);
     metrics_set(m, METRIC_QUEUE_REBALANCES_TOTAL, t->rebalances);
     metrics_set(m, METRIC_QUEUE_MEMBERS_EXPIRED_TOTAL, t->expired_members);
@@ -88,6 +90,9 @@ static void put_counted(struct metrics *m, const struct queue_sm_stats *s, const
 
 void queue_metrics(struct node *n, struct buf *out)
 {
+    struct outcome_usage of_database[DATABASES], outcomes = outcomes_node_usage(n, of_database);
+    metrics_set(&n->metrics, METRIC_QUEUE_OUTCOMES_MEMORY_BYTES, outcomes.memory);
+    metrics_set(&n->metrics, METRIC_QUEUE_OUTCOMES_DISK_BYTES, outcomes.disk);
     (void)out;
     struct queue_sm_stats s;
     struct topics_stats t;

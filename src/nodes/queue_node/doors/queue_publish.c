@@ -51,15 +51,16 @@ struct gather *publish_array_new(struct call *c, uint32_t n)
 
 void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, struct gather *all, uint32_t at)
 {
-    struct queued_write *w = xmalloc(sizeof *w + it->body.len + it->dedup.len + it->guard.len);
-    w->target = (struct write_target){.conn = c->conn->id, .slot = c->slot, .topic = t, .all = all, .at = at, .partition = it->partition};
+    struct queued_write *w = xmalloc(sizeof *w + it->body.len + it->dedup.len + it->guard.len + it->job.len);
+    bool is_unique = it->job.len > 0 && publish_place_unique(it, t->config.partitions, &it->partition);
+    w->target = (struct write_target){.conn = c->conn->id, .slot = c->slot, .topic = t, .all = all, .at = at, .partition = it->partition, .form = is_unique ? PUBLISH_REPLY_STORED : PUBLISH_REPLY_ID};
     w->consumer_group = SLICE_NONE;
     w->message = *it;
     w->message.topic = t->id;
     if ((c->deferred != NULL || (c->transaction != NULL && t->asked_ms >= c->began_ms)) && t->was_created) {
         w->message.flags |= MESSAGE_CREATED_TOPIC;
     }
-    slice_t *parts[] = {&w->message.body, &w->message.dedup, &w->message.guard};
+    slice_t *parts[] = {&w->message.body, &w->message.dedup, &w->message.guard, &w->message.job};
     for (size_t i = 0, used = 0; i < sizeof parts / sizeof parts[0]; used += parts[i++]->len) {
         parts[i]->ptr = parts[i]->len > 0 ? memcpy(w->bytes + used, parts[i]->ptr, parts[i]->len) : NULL;
     }
@@ -110,17 +111,19 @@ bool publish_finish(struct node *n, const struct queued_write *w, struct reader 
         return false;
     }
     uint32_t partition = publish_row_partition(&row, t->partition, t->topic->config.partitions);
+    enum publish_reply form = publish_reply_of(t->form != PUBLISH_REPLY_ID, row.status & ~PUBLISH_UNCONFIRMED);
     if (row.status & PUBLISH_UNCONFIRMED) {
         struct write_target stored = *t;
         stored.partition = partition;
+        stored.form = form;
         fence_round_await(n, &stored, &w->message, row.offset);
         return true;
     }
     buf_clear(scratch);
-    if (row.status != PUBLISH_OK && row.status != PUBLISH_DUPLICATE) {
+    if (row.status != PUBLISH_OK && row.status != PUBLISH_DUPLICATE && row.status != PUBLISH_MERGED) {
         put_publish_refusal(scratch, n->cluster_version, row.status, topic_name(t->topic), row.offset, &w->message);
     } else {
-        put_message_id(scratch, topic_name(t->topic), partition, row.offset);
+        put_published(scratch, topic_name(t->topic), partition, row.offset, form);
     }
     target_reply(n, t, buf_slice(scratch));
     return true;

@@ -23,7 +23,7 @@ void put_message(struct buf *b, const struct topic_ref *t, const struct delivery
     if (!fields && m->flags != 255) {
         message_get(m->body, &msg);
     }
-    resp_map(b, d != NULL ? 7u + shows_previous : 5);
+    resp_map(b, d != NULL ? 7u + shows_previous + d->decides_outcome : 5);
     resp_bulk_str(b, "id");
     put_message_id(b, topic_name(t), partition, m->offset);
     resp_bulk_str(b, "key");
@@ -46,6 +46,10 @@ void put_message(struct buf *b, const struct topic_ref *t, const struct delivery
         resp_int(b, d->deliveries);
         resp_bulk_str(b, "receipt");
         put_receipt(b, &d->receipt);
+    }
+    if (d != NULL && d->decides_outcome) {
+        resp_bulk_str(b, "outcome");
+        resp_int(b, 1);
     }
     if (d != NULL && shows_previous) {
         resp_bulk_str(b, "previous");

@@ -44,7 +44,7 @@ struct write_batch {
 
 static uint64_t work_of(const struct queued_write *w)
 {
-    return 1 + (w->queue->settles ? 0 : w->message.body.len / WORK_UNIT_BYTES);
+    return 1 + (w->queue->settles ? w->settlement.data.len : w->message.body.len) / WORK_UNIT_BYTES;
 }
 
 /* Returns a batch's write, and prefetches a later one, because each is a separate allocation. */
@@ -222,7 +222,8 @@ static bool add_to_batch(struct node *n, struct queued_write *w, bool may_split)
     struct write_batch *b = find_batch(n, w);
     const struct publish_item *it = &w->message;
     size_t bytes =
-        WRITE_HEAD_BYTES + (q->settles ? w->settlement.reason.len : it->body.len + it->dedup.len + it->guard.len);
+        WRITE_HEAD_BYTES + (q->settles ? w->settlement.reason.len + w->settlement.data.len + w->settlement.type.len
+                                       : it->body.len + it->dedup.len + it->guard.len + it->job.len);
     if (b != NULL && (b->n_writes == BATCH_WRITES_MAX || b->bytes + bytes > BATCH_BYTES_MAX)) {
         if (!may_split) {
             return false;
@@ -330,6 +331,7 @@ static void redirect(struct node *n, struct queued_write *w)
     bool has_key = it->key_hash != 0 && message_get(it->body, &m);
     w->target.partition = has_key || it->dedup.len > 0 ? topic_partition_of(n, t, has_key ? &m.key : NULL, it->dedup)
                                                        : it->partition % t->config.partitions;
+    publish_place_unique(it, t->config.partitions, &w->target.partition);
     it->topic = t->id;
     it->partition = w->target.partition;
 }

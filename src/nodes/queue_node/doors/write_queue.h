@@ -15,6 +15,7 @@ struct write_target {
     uint64_t began_ms;
     uint32_t partition;
     uint32_t at;
+    enum publish_reply form;
 };
 
 /* One message to publish, or one delivery to settle. Its slices point into `bytes` or into target.all. */

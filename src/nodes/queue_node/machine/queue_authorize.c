@@ -9,6 +9,7 @@
  * Whether a consumer is assigned the partitions that it reads from is checked later, when its CLAIM is applied, because
  * an honest CLAIM may arrive after a rebalance and then needs a reply. */
 #include "nodes/queue_node/machine/queue_authorize.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/queue_node/machine/queue_internal.h"
@@ -24,7 +25,7 @@ static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {
     [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
     [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_PURGE] = QUEUE_ALLOW_CLIENT,
     [QUEUE_OP_CONTROL] = QUEUE_ALLOW_CLIENT,       [QUEUE_OP_MEMORY] = QUEUE_ALLOW_EMPTY,
-    [QUEUE_OP_RAISE_FENCE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_RAISE_FENCE] = QUEUE_ALLOW_CLIENT,   [QUEUE_OP_EVICT] = QUEUE_ALLOW_EMPTY,
 };
 
 static const uint8_t TOPIC_KINDS[TOPIC_OP_MAX] = {
@@ -126,7 +127,9 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
     bool own = origin_is(h.req.origin, origin);
     return rule == QUEUE_ALLOW_EMPTY
                ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 &&
-                     (h.kind == QUEUE_OP_MEMORY ? may_set_level(sm, r) : is_bare(r, sm->cluster_version))
+                     (h.kind == QUEUE_OP_MEMORY  ? may_set_level(sm, r)
+                      : h.kind == QUEUE_OP_EVICT ? queue_get_evict(&r, &(uint32_t){0}, &(struct outcome_usage){0})
+                                                 : is_bare(r, sm->cluster_version))
            : rule == QUEUE_ALLOW_CLIENT ? own && may_client(sm, h.kind, r)
            : rule == QUEUE_ALLOW_STREAM ? own && one_partition(sm, reader_u64(&r))
                                         : false;

@@ -1,6 +1,7 @@
 /* Every invariant of the queue state machine that holds between applies: structure, Q3 dense offsets with ascending ids, Q4 one message of a key, Q5
  * one live delivery, Q8 dead is dead and nothing else, Q12 the floor of a queue topic is behind every position. O(everything). */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_retries.h"
 
@@ -170,5 +171,6 @@ void queue_sm_check(const struct queue_sm *sm)
     queue_sizes_check(sm);
     queue_key_streams_check(sm);
     queue_fences_check(sm);
+    jobs_check(sm);
     wheel_check(&sm->wheel);
 }

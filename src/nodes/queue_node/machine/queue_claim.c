@@ -4,6 +4,7 @@
  * to one member of one generation, a message has one live delivery; Q7 each delivery counts one. What cannot be delivered yet is put aside
  * as a pend, and `next` goes on: one stuck key stops no other. A position at its bound takes nothing new. */
 #include "nodes/queue_node/machine/queue_claim_size.h"
+#include "nodes/queue_node/machine/queue_unique.h"
 #include "nodes/queue_node/machine/queue_claimable.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
@@ -55,10 +56,10 @@ static void count_delivery(struct queue_sm *sm, struct position *pos, struct str
     }
 }
 
-static void put_delivery(struct claiming *cl, uint64_t offset, uint64_t delivery, uint32_t deliveries, struct stream_id id, uint8_t previous)
+static void put_delivery(struct claiming *cl, uint64_t offset, uint64_t delivery, uint32_t deliveries, struct stream_id id, uint8_t previous, bool decides_outcome)
 {
     struct receipt receipt = {cl->pos->part->number, cl->pos->generation, offset, delivery};
-    queue_put_delivery(cl->out, &(struct delivery){receipt, deliveries, id, previous});
+    queue_put_delivery(cl->out, &(struct delivery){receipt, deliveries, id, previous, decides_outcome});
     cl->consumer->active_ms = cl->consumer->seen_ms;
     cl->taken = cl->with_next;
     cl->barrier = cl->lookahead > 0 ? 0 : cl->barrier;
@@ -79,8 +80,9 @@ static void deliver(struct queue_sm *sm, struct claiming *cl, struct pend *r)
     r->visibility_ms = cl->visibility_ms;
     r->not_before_ms = 0;
     count_delivery(sm, cl->pos, r->id, again);
-    put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id, r->ending);
+    put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id, r->ending, cl->pos->part->jobs != NULL && job_on_delivery(sm, r));
     if (cl->op->no_ack) {
+        job_finish(sm, r, JOB_SUCCEEDED, NULL);
         pend_drop_key(sm, r);
         pend_free(sm, r);
     } else {
@@ -146,9 +148,10 @@ static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t off
         return;
     }
     struct message_key key = part_message_key(p, offset);
-    if (cl->op->no_ack && d == NULL && key.hash == 0) {
+    if (cl->op->no_ack && d == NULL && key.hash == 0 && job_request(p, offset) == NULL) {
+        part_note_departure(sm, p, offset, offset + 1);
         count_delivery(sm, pos, id, false);
-        put_delivery(cl, offset, ++p->deliveries, 1, id, ENDING_UNKNOWN);
+        put_delivery(cl, offset, ++p->deliveries, 1, id, ENDING_UNKNOWN, false);
         return;
     }
     struct pend *r = pend_new(sm, pos, offset, id);
@@ -173,7 +176,7 @@ static void claim_again(struct queue_sm *sm, struct claiming *cl, struct pend *r
     cl->pos->next++;
     if (r->state == PEND_IN_FLIGHT && cl->op->no_ack && sm->cluster_version >= FEATURE_REDELIVERY) { /* it stays pending, with whoever has it */
         count_delivery(sm, cl->pos, r->id, true);
-        put_delivery(cl, r->offset, ++cl->pos->part->deliveries, 1, r->id, ENDING_UNKNOWN);
+        put_delivery(cl, r->offset, ++cl->pos->part->deliveries, 1, r->id, ENDING_UNKNOWN, false);
     } else if (r->state == PEND_IN_FLIGHT) {
         pend_leave(sm, r);
         r->deliveries = 0;
@@ -453,7 +456,7 @@ static bool takeable(const struct queue_sm *sm, const struct queue_take *o, cons
 {
     bool pending = r->state == PEND_IN_FLIGHT || ((r->state == PEND_AVAILABLE || r->state == PEND_WAITING) && r->deliveries > 0);
     bool has_room = r->pos->limiter == NULL || limiter_room(sm, r->pos->limiter) > 0;
-    return pending && has_room && (o->min_idle_ms == 0 || sm->time_ms - r->delivered_ms >= o->min_idle_ms);
+    return pending && has_room && !pend_is_acknowledged(r) && (o->min_idle_ms == 0 || sm->time_ms - r->delivered_ms >= o->min_idle_ms);
 }
 
 static void take_one(struct queue_sm *sm, struct claiming *cl, const struct queue_take *o, struct pend *r)
@@ -472,7 +475,7 @@ static void take_one(struct queue_sm *sm, struct claiming *cl, const struct queu
     r->delivered_ms = sm->time_ms - (o->idle_ms == UINT64_MAX ? 0 : o->idle_ms);
     r->visibility_ms = cl->visibility_ms;
     pend_set_in_flight(sm, r, cl->consumer, cl->deadline_ms);
-    put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id, r->ending);
+    put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id, r->ending, false);
     consumer_rest(sm, cl->pos, former);
     if (cl->pos->limiter != NULL) {
         limiter_charge(sm, cl->pos->limiter, 1);

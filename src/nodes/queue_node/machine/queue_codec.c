@@ -3,13 +3,15 @@
  *
  * A decoder takes all that is left and refuses bytes left over, unknown bits and lengths beyond limits.h; it never asserts. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/job_options.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/version_limits.h"
 
 enum { CLAIM_PART_BYTES = 4 + 8, ITEM_HEAD_BYTES = 8 + 4 + 1 + 1 };
 enum item_field { I_DELAY = 1, I_KEY = 2, I_ID = 4, I_DEDUP = 8, I_MAXLEN = 16, I_FENCE = 32, I_USER = 64, I_PRIORITY = 128 };
 enum claim_field { C_NO_ACK = 1, C_SHARED = 2, C_KEEPS_CONSUMER = 4 };
-enum settle_field { S_KIND = 3, S_MODE_SHIFT = 2, S_BY_ID = 16, S_DELAY = 32, S_REASON = 64, S_ALL = 127 };
+enum settle_field { S_KIND = 3, S_MODE_SHIFT = 2, S_BY_ID = 16, S_DELAY = 32, S_REASON = 64, S_MORE = 128 };
+enum settle_more { S_DATA = 1, S_EARLY = 2, S_TYPE = 4, S_OUTCOME = 8, S_MORE_ALL = 15 };
 
 static void put_short(struct buf *out, slice_t s)
 {
@@ -117,7 +119,7 @@ void queue_put_item(struct buf *out, const struct publish_item *it)
     out->len += ITEM_HEAD_BYTES;
     le64_put(head, it->topic);
     le32_put(head + 8, it->partition);
-    le16_put(head + 12, (uint16_t)(it->flags | m << 8));
+    le16_put(head + 12, (uint16_t)(it->flags | (it->job.len > 0 ? MESSAGE_JOB : 0) | m << 8));
     if (m & I_DELAY) {
         buf_put_u64(out, it->delay_ms);
     }
@@ -146,6 +148,9 @@ void queue_put_item(struct buf *out, const struct publish_item *it)
     if (it->flags & MESSAGE_NX) {
         buf_put_u64(out, it->nonce);
     }
+    if (it->job.len > 0) {
+        put_short(out, it->job);
+    }
     buf_put_bytes(out, it->body);
 }
 
@@ -172,10 +177,11 @@ bool queue_get_item(struct reader *restrict r, struct publish_item *restrict it)
     }
     it->topic = le64_get(head);
     it->partition = le32_get(head + 8);
-    it->flags = head[12];
+    it->flags = head[12] & (uint8_t)~MESSAGE_JOB;
     /* Most messages have no options, and the constant lets the compiler drop all of their tests. */
     head[13] == 0 ? get_item_options(r, 0, it) : get_item_options(r, head[13], it);
     it->nonce = it->flags & MESSAGE_NX ? reader_u64(r) : 0;
+    it->job = head[12] & MESSAGE_JOB ? get_short(r, 1, UINT16_MAX) : SLICE_NONE;
     it->body = reader_bytes(r);
     return r->ok && it->priority <= LIMIT_PRIORITY && (it->flags & ~(MESSAGE_FIELDS | MESSAGE_ID | MESSAGE_ID_AUTO_SEQ | MESSAGE_CREATED_TOPIC | MESSAGE_NX)) == 0;
 }
@@ -235,8 +241,9 @@ bool queue_get_settle(struct reader *r, uint32_t cluster_version, struct queue_s
 void queue_put_settle_item(struct buf *out, const struct settle_item *it)
 {
     bool delay = it->delay_ms != SETTLE_DELAY_DEFAULT;
+    uint8_t more = (uint8_t)((it->has_data ? S_DATA : 0) | (it->is_early ? S_EARLY : 0) | (it->type.len ? S_TYPE : 0) | (it->outcome_ms ? S_OUTCOME : 0));
     buf_put_u8(out, (uint8_t)(it->kind | it->mode << S_MODE_SHIFT | (it->by_id ? S_BY_ID : 0) | (delay ? S_DELAY : 0) |
-                              (it->reason.len ? S_REASON : 0)));
+                              (it->reason.len ? S_REASON : 0) | (more ? S_MORE : 0)));
     buf_put_u32(out, it->receipt.partition);
     if (it->by_id) {
         stream_id_write(out, it->id);
@@ -250,6 +257,18 @@ void queue_put_settle_item(struct buf *out, const struct settle_item *it)
     }
     if (it->reason.len > 0) {
         put_short(out, queue_truncate_reason(it->reason, LIMIT_NACK_REASON_BYTES));
+    }
+    if (more != 0) {
+        buf_put_u8(out, more);
+    }
+    if (more & S_DATA) {
+        buf_put_bytes(out, it->data);
+    }
+    if (more & S_TYPE) {
+        put_short(out, it->type);
+    }
+    if (more & S_OUTCOME) {
+        buf_put_u64(out, it->outcome_ms);
     }
 }
 
@@ -285,7 +304,16 @@ bool queue_get_settle_item(struct reader *r, uint32_t cluster_version, struct se
     }
     it->delay_ms = m & S_DELAY ? reader_u64(r) : SETTLE_DELAY_DEFAULT;
     it->reason = m & S_REASON ? get_short(r, 1, queue_reason_limit(cluster_version)) : SLICE_NONE;
-    return r->ok && (m & ~S_ALL) == 0 && it->kind >= SETTLE_ACK && it->mode <= NACK_FATAL;
+    if (m & S_MORE) {
+        uint8_t more = reader_u8(r);
+        it->has_data = (more & S_DATA) != 0;
+        it->is_early = (more & S_EARLY) != 0;
+        it->data = it->has_data ? reader_bytes(r) : SLICE_NONE;
+        it->type = more & S_TYPE ? get_short(r, 1, LIMIT_RESULT_TYPE_BYTES) : SLICE_NONE;
+        it->outcome_ms = more & S_OUTCOME ? reader_u64(r) : 0;
+        r->ok = r->ok && cluster_version >= FEATURE_OUTCOMES && more <= S_MORE_ALL && it->data.len <= LIMIT_VALUE_BYTES && it->outcome_ms <= OUTCOME_MS_MAX;
+    }
+    return r->ok && it->kind >= SETTLE_ACK && it->mode <= NACK_FATAL;
 }
 
 void queue_put_release(struct buf *out, const struct queue_release *o)
@@ -515,6 +543,7 @@ bool queue_get_reset_fence(struct reader *r, struct queue_reset_fence *o)
 
 /* Every replica encodes every delivery, so this reserves the space once instead of using ROW_PUT. */
 #define STORE(type, member) STORE_##type(member);
+#define STORE_u8(member) *p++ = (uint8_t)(member)
 #define STORE_u16(member) le16_put(p, (uint16_t)(member)), p += sizeof(uint16_t)
 #define STORE_u32(member) le32_put(p, member), p += sizeof(uint32_t)
 #define STORE_u64(member) le64_put(p, member), p += sizeof(uint64_t)

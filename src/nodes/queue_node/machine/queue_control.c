@@ -1,5 +1,6 @@
 /* Implements queue_control.h. */
 #include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/queue_batches.h"
 
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_limits.h"
@@ -62,8 +63,11 @@ static bool has_too_many_holes(const struct queue_sm *sm, const struct topic *t,
 
 static bool cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
 {
-    if (offset >= p->end || queue_sm_deleted(sm, p->topic->id, p->number, offset) || part_has_in_flight(p, offset) ||
-        !part_erase(sm, p, offset, false)) {
+    if (offset >= p->end || queue_sm_deleted(sm, p->topic->id, p->number, offset) || part_has_in_flight(p, offset)) {
+        return false;
+    }
+    job_cancel(sm, p, offset);
+    if (!part_erase(sm, p, offset, false)) {
         return false;
     }
     /* A later message with its key and a priority may have been waiting for it. */
@@ -79,6 +83,7 @@ static bool cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
 static bool force_cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
 {
     bool was_in_flight = false;
+    job_cancel(sm, p, offset);
     list_each (it, &p->positions_all) {
         struct pend *r = pend_find(CONTAINER_OF(it, struct position, all), offset);
         if (r != NULL && r->state == PEND_IN_FLIGHT) {
@@ -89,6 +94,12 @@ static bool force_cancel(struct queue_sm *sm, struct partition *p, uint64_t offs
     return cancel(sm, p, offset) || was_in_flight;
 }
 
+static void discard(struct queue_sm *sm, struct pend *r)
+{
+    job_finish(sm, r, JOB_DISCARDED, NULL);
+    pend_done(sm, r);
+}
+
 static bool redrive_or_discard(struct queue_sm *sm, const struct partition *p, const struct queue_control *o,
                                uint64_t offset)
 {
@@ -97,7 +108,7 @@ static bool redrive_or_discard(struct queue_sm *sm, const struct partition *p, c
     bool is_dead = r != NULL && r->state == PEND_DEAD;
     if (is_dead) {
         queue_emit_woken(sm, pos->part); /* The limit of dead letters may have held up a consumer. */
-        (o->action == CONTROL_REDRIVE ? pend_redrive : pend_done)(sm, r);
+        (o->action == CONTROL_REDRIVE ? pend_redrive : discard)(sm, r);
     }
     return is_dead;
 }
@@ -112,8 +123,9 @@ static uint64_t control_messages(struct queue_sm *sm, const struct topic *t, con
             queue_snap_touch(sm, p);
             done += o->action == CONTROL_CANCEL         ? cancel(sm, p, offset)
                     : o->action == CONTROL_FORCE_CANCEL ? force_cancel(sm, p, offset)
-                    : o->action == CONTROL_PROMOTE      ? part_promote(sm, p, o->group, offset)
-                                                        : redrive_or_discard(sm, p, o, offset);
+                    : o->action == CONTROL_PROMOTE
+                        ? !batch_holds(sm, p, offset) && part_promote(sm, p, o->group, offset)
+                        : redrive_or_discard(sm, p, o, offset);
         }
     }
     return done;
@@ -148,7 +160,7 @@ static uint64_t control_positions(struct queue_sm *sm, const struct topic *t, co
         queue_snap_touch(sm, pos->part);
         queue_emit_woken(sm, pos->part);
         for (; o->action == CONTROL_DISCARD && pos->dead != NULL && done < o->count; done++) {
-            pend_done(sm, tree_from(pos->dead, 0));
+            discard(sm, tree_from(pos->dead, 0));
         }
         done += o->action != CONTROL_DISCARD && change_pause(sm, pos, o);
     }

@@ -3,6 +3,7 @@
  * A timer that has passed moves from the wheel to the sorted list of its class (state_machine/horizon.h). It stays
  * there until a TICK has room for it and, if it is renewable, a horizon that has reached it. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_limits.h"
 
@@ -21,6 +22,8 @@ struct partition *due_part(const struct queue_due *d)
         return limiter_owner(d)->part;
     case QDUE_PAUSE:
         return CONTAINER_OF(d, struct position, pause)->part;
+    case QDUE_OUTCOMES:
+        return CONTAINER_OF(d, struct part_jobs, expiry)->part;
     default:
         return CONTAINER_OF(d, struct partition, age);
     }

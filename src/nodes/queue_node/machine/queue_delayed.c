@@ -1,5 +1,6 @@
 /* Implements the life of the records of delayed messages (queue_delayed.h). */
 #include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_priority.h"
@@ -291,6 +292,7 @@ void delayed_remove(struct queue_sm *sm, struct delayed *d)
     struct partition *p = d->part;
     queue_snap_delayed(sm, d);
     d->gone = true;
+    part_note_departure(sm, p, d->offset, d->offset + 1);
     delayed_update_tree(d);
     p->delays->n_due -= d->is_due;
     for (struct list *it = p->positions_all.next; d->n_deferring > 0; it = it->next) {

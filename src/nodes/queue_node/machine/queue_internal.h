@@ -10,6 +10,7 @@
 
 #include "nodes/queue_node/machine/offset_set.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/queue_node/machine/row_table.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
@@ -31,7 +32,7 @@ enum { PRIORITIES = LIMIT_PRIORITY + 1 };
 #define LATER_TOPICS (1ull << 40)
 
 /* In the order in which those of one instant are done. */
-enum queue_due_kind { QDUE_PEND = 1, QDUE_DELAYED, QDUE_AGE, QDUE_LIMITER, QDUE_PAUSE };
+enum queue_due_kind { QDUE_PEND = 1, QDUE_DELAYED, QDUE_AGE, QDUE_LIMITER, QDUE_PAUSE, QDUE_OUTCOMES };
 struct queue_due {
     struct timer timer;
     uint8_t kind;
@@ -68,6 +69,7 @@ struct pend {
     struct key_chain *chain;
     struct dead_note *note;    /* DEAD */
     struct retry *retry;       /* owned; NULL unless it has failed or was postponed (queue_retries.h) */
+    struct pend_job *job;      /* owned; NULL unless it has an outcome or progress to keep (queue_jobs.h) */
     uint64_t offset;
     struct stream_id id;
     uint64_t delivery;         /* number of the newest; 0: never delivered */
@@ -124,6 +126,7 @@ struct position {
     struct list all;           /* partition.positions_all, in the order of creation */
     struct partition *part;
     uint64_t serial;
+    uint64_t name_digest;      /* consumer_group_digest() of a topic's consumer group */
     uint64_t generation;
     struct consumer *owner;    /* of that generation; NULL: none yet, or it left; streams have none */
     uint64_t next;
@@ -148,7 +151,7 @@ struct position {
     struct queue_due pause;    /* armed while a pause has an end */
     struct limiter *limiter;   /* NULL unless its consumer group has limits (queue_limits.h) */
     struct list ready;         /* the available pends, by pend_ready_ms() */
-    uint64_t note_bytes;       /* the size of the notes of its dead pends, and of its records of retries */
+    uint64_t note_bytes;       /* the size of the notes of its dead pends, and of its records of retries and jobs */
     struct map keys;
     struct map consumers_by_name;
     struct list consumers;
@@ -228,6 +231,7 @@ struct partition {
     bool is_upgraded;          /* It follows the rules of FEATURE_QUEUE_CONTROL. A stream never does. */
     bool has_exact_keys;       /* Keys are compared by their digests too. */
     struct lanes *lanes;       /* owned; NULL until a message has a priority (queue_priority.h) */
+    struct part_jobs *jobs;    /* owned; NULL until a message has job options (queue_jobs.h) */
     uint64_t forgotten_as_of;  /* the highest queue_group.as_of of a GROUP_DESTROY */
     struct queue_due age;
     struct map positions;
@@ -322,6 +326,12 @@ struct queue_sm {
     struct vec dropped;        /* struct dropped, oldest first */
     struct dedup dedup;
     struct { struct map by_name; struct list in_use; uint32_t n; uint64_t bytes; } fences; /* queue_fence.c */
+    struct row_store rows;     /* These seven belong to queue_jobs.h, queue_batches.h and queue_outcomes.h. */
+    struct list jobs;          /* struct part_jobs; their order is not replicated */
+    struct row_table batches, open_batches; /* struct batch_row, and the serial number of each open one by its name */
+    struct vec ended_batches;  /* during an apply: the serial numbers of the batches whose last messages are still to be released */
+    struct outcome_usage outcome_usage[DATABASES];
+    uint8_t departure;         /* during an operation: the enum job_state of the messages that it removes, or 0 for the usual one */
     struct timer_wheel wheel;
     struct list overdue[DEADLINE_CLASSES]; /* the timers that have left the wheel and wait for a TICK, in the order in which they are done */
     struct queue_due **due;    /* scratch: what is due in this apply */
@@ -535,6 +545,8 @@ uint64_t part_min_next(const struct partition *p); /* of its positions; UINT64_M
 void part_fini(struct queue_sm *sm, struct partition *p);
 /* As queue_get_item, but an item that is newer than the machine's cluster version is malformed. */
 bool queue_parse_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it);
+/* Returns true if a message would be answered as a repeat of an earlier one. It changes nothing. */
+bool queue_is_repeat(const struct queue_sm *sm, const struct publish_item *it);
 void queue_op_publish(struct queue_sm *sm, struct reader *r);
 
 /* queue_position.c */
@@ -585,6 +597,7 @@ uint64_t position_next_unread(const struct position *pos);
 
 /* queue_settle.c */
 void pend_redrive(struct queue_sm *sm, struct pend *r); /* Makes a dead pend available again. */
+void pend_acknowledge(struct queue_sm *sm, struct pend *r, const struct settle_item *ack); /* Finishes it as a success. `ack` may be NULL. */
 void queue_op_settle(struct queue_sm *sm, struct reader *r);
 void queue_op_release(struct queue_sm *sm, struct reader *r);
 void queue_op_redrive(struct queue_sm *sm, struct reader *r);
@@ -647,11 +660,15 @@ bool part_erase(struct queue_sm *sm, struct partition *p, uint64_t offset, bool 
 uint64_t part_offset_after(const struct partition *p, struct stream_id id); /* the first offset with a greater ID, or p->end */
 struct stream_id part_lowest_last_id(const struct partition *p);            /* the lowest ID that XSETID may set */
 void queue_op_group(struct queue_sm *sm, struct reader *r);
-void queue_op_seek(struct queue_sm *sm, struct reader *r);
 void queue_op_trim(struct queue_sm *sm, struct reader *r);
 void queue_op_purge(struct queue_sm *sm, struct reader *r);
 void queue_op_erase(struct queue_sm *sm, struct reader *r);
 void queue_op_set_id(struct queue_sm *sm, struct reader *r);
+
+/* queue_seek.c */
+/* Returns the first offset from the floor on at which a position that is moved there continues. */
+uint64_t part_seek_target(const struct partition *p, enum seek_to to, uint64_t offset);
+void queue_op_seek(struct queue_sm *sm, struct reader *r);
 
 /* queue_snapshot.c */
 void queue_snapshot_init(struct queue_sm *sm);

@@ -6,6 +6,7 @@
  *
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
 #include "nodes/queue_node/machine/queue_claim_size.h"
+#include "nodes/queue_node/machine/queue_batches.h"
 #include "nodes/queue_node/machine/queue_deduplication.h"
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_fence.h"
@@ -149,6 +150,7 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
     }
     uint64_t from = p->floor;
     p->floor = to;
+    part_note_departure(sm, p, from, to);
     offset_set_pop_front(&p->erased, erased);
     while (p->gaps.len > 0 && ((struct gap *)vec_at(&p->gaps, 0, sizeof(struct gap)))->to <= to) {
         vec_pop_front(&p->gaps, 1, sizeof(struct gap));
@@ -241,6 +243,9 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
         }
         part_raise(sm, p, p->floor + front);
     } while (front > 0 && sm->cluster_version >= FEATURE_GAP_ERASED);
+    if (p->jobs != NULL) {
+        jobs_settle(sm, p);
+    }
     uint64_t start = c->stream ? p->floor : part_lowest(p);
     if (start > p->start) {
         p->start = start;
@@ -257,7 +262,11 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
 
 void parts_settle(struct queue_sm *sm)
 {
-    while (sm->dirty != NULL) {
+    while (sm->dirty != NULL || sm->ended_batches.len > 0) {
+        if (sm->dirty == NULL) {
+            batches_release(sm);
+            continue;
+        }
         struct partition *p = sm->dirty;
         sm->dirty = p->next_dirty;
         part_settle(sm, p);
@@ -269,6 +278,7 @@ void parts_settle(struct queue_sm *sm)
 void part_fini(struct queue_sm *sm, struct partition *p)
 {
     p->dirty = true; /* nothing of it is to be looked at any more */
+    jobs_free(sm, p);
     delays_free(sm, p);
     list_each_safe(it, &p->positions_all) {
         position_free(sm, CONTAINER_OF(it, struct position, all));
@@ -400,6 +410,12 @@ static bool is_duplicate(struct queue_sm *sm, const struct publish_item *it, uin
     return true;
 }
 
+bool queue_is_repeat(const struct queue_sm *sm, const struct publish_item *it)
+{
+    uint8_t key[8 + LIMIT_IDEM_BYTES];
+    return it->dedup.len > 0 && dedup_find_idem(&sm->dedup, dedup_key(it, key)) != NULL;
+}
+
 static void remember(struct queue_sm *sm, const struct topic *t, const struct publish_item *it, uint64_t offset, struct stream_id id)
 {
     uint8_t key[8 + LIMIT_IDEM_BYTES], value[36];
@@ -453,6 +469,10 @@ static enum publish_status publish_one(struct queue_sm *sm, struct partition *p,
     if (it->guard.len > 0 && queue_fenced(sm, it, offset)) {
         return PUBLISH_FENCED;
     }
+    enum publish_status of_job = it->job.len > 0 ? job_admit(sm, p, it, offset) : PUBLISH_OK;
+    if (of_job != PUBLISH_OK) {
+        return of_job;
+    }
     if (part_is_full(sm, p, it, 0)) {
         return PUBLISH_LIMIT;
     }
@@ -484,6 +504,9 @@ static enum publish_status publish_one(struct queue_sm *sm, struct partition *p,
         return PUBLISH_OK;
     }
     part_append(sm, p, it, *id);
+    if (it->job.len > 0) {
+        job_track(sm, p, it, *offset);
+    }
     if (it->dedup.len > 0) {
         remember(sm, t, it, *offset, *id);
     }
@@ -495,7 +518,8 @@ bool queue_parse_item(const struct queue_sm *sm, struct reader *r, struct publis
     return queue_get_item(r, it) && (it->user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS) &&
            (!(it->flags & MESSAGE_CREATED_TOPIC) || sm->cluster_version >= FEATURE_TENANTS) &&
            (!(it->flags & MESSAGE_NX) || sm->cluster_version >= FEATURE_PUBLISH_NX) &&
-           (it->priority == 0 || sm->cluster_version >= FEATURE_SHARED_GROUPS);
+           (it->priority == 0 || sm->cluster_version >= FEATURE_SHARED_GROUPS) &&
+           (it->job.len == 0 || (sm->cluster_version >= FEATURE_OUTCOMES && job_options_get(it->job, &(struct job_options){0})));
 }
 
 void queue_op_publish(struct queue_sm *sm, struct reader *r)
@@ -522,7 +546,7 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
         }
         row.status = (uint8_t)publish_one(sm, p, &it, taken, &row.offset, &row.id);
         taken += row.status == PUBLISH_OK;
-        if (it.guard.len > 0 && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE) && queue_fence_is_unconfirmed(sm, &it)) {
+        if (it.guard.len > 0 && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE || row.status == PUBLISH_MERGED) && queue_fence_is_unconfirmed(sm, &it)) {
             row.status |= PUBLISH_UNCONFIRMED;
         }
         publish_row_put(out, &row);

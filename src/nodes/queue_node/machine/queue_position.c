@@ -7,6 +7,7 @@
  * key at most one pend is not BLOCKED (the chain's active one) unless it is dead; Q8 dead is a state, so a message is dead or in its queue, never
  * both. */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_budget.h"
@@ -51,6 +52,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     pos->part = p;
     pos->limiter = limiter_find(sm, p->topic, name);
     pos->serial = sm->next_serial++;
+    pos->name_digest = p->topic->config.stream ? 0 : consumer_group_digest(name);
     pos->next = p->floor;
     pos->entries_read = ENTRIES_READ_DERIVED;
     position_rewind_lanes(pos);
@@ -273,6 +275,10 @@ void pend_free(struct queue_sm *sm, struct pend *r)
     if (pos->pends.next == &r->all) {
         part_dirty(sm, pos->part);
     }
+    if (r->job != NULL) {
+        pend_forget_job(sm, r);
+    }
+    part_note_departure(sm, pos->part, r->offset, r->offset + 1);
     retry_forget(r);
     map_remove(&pos->pends_by_offset, &r->by_offset);
     queue_snap_leave_pend(sm, r);
@@ -487,6 +493,7 @@ void pend_die(struct queue_sm *sm, struct pend *r, slice_t reason)
     pend_drop_key(sm, r);
     uint64_t flag = sm->cluster_version >= FEATURE_DEAD_LETTER_ORDER ? DEATH_IS_ORDERED : 0;
     pend_set_dead(sm, r, sm->cluster_version > CLUSTER_VERSION_FIRST ? sm->head.wall_ms | flag : sm->age_ms, reason);
+    job_on_death(sm, r);
     consumer_rest(sm, pos, c);
 }
 
@@ -494,7 +501,12 @@ void pend_return(struct queue_sm *sm, struct pend *r, uint64_t not_before_ms)
 {
     struct position *pos = r->pos;
     struct consumer *c = r->consumer;
+    if (pend_is_acknowledged(r)) {
+        pend_acknowledge(sm, r, NULL);
+        return;
+    }
     if (part_erased(pos->part, r->offset) && !pos->part->topic->config.stream) {
+        job_finish(sm, r, JOB_CANCELLED, NULL);
         pend_done(sm, r);
         return;
     }

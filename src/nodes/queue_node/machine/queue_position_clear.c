@@ -1,6 +1,7 @@
 /* Frees all pends of a position at once, by resetting its containers instead of removing each pend from them. The
  * pending entries of a stream normally need no visit at all. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_limits.h"
 #include "nodes/queue_node/machine/queue_retries.h"
 
@@ -10,6 +11,9 @@ static void release(struct queue_sm *sm, struct pend *r)
     queue_snap_pend(sm, r);
     queue_snap_leave_pend(sm, r);
     wheel_cancel(&sm->wheel, &r->due.timer);
+    if (r->job != NULL) {
+        pend_forget_job(sm, r);
+    }
     free(r->note);
     retry_forget(r);
     if (r->chain != NULL && r->chain->pends.next == &r->in_chain) {
@@ -23,6 +27,8 @@ void position_clear_pends(struct queue_sm *sm, struct position *pos)
     if (list_empty(&pos->pends)) {
         return;
     }
+    part_note_departure(sm, pos->part, CONTAINER_OF(pos->pends.next, struct pend, all)->offset,
+                        CONTAINER_OF(pos->pends.prev, struct pend, all)->offset + 1);
     if (pos->part->view != NULL || pos->had_deadlines || pos->n_waiting + pos->note_bytes + pos->keys.count > 0) {
         list_each (it, &pos->pends) {
             release(sm, CONTAINER_OF(it, struct pend, all));

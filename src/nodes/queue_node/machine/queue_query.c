@@ -1,6 +1,7 @@
 /* Look-ins: what queries, the leader, drivers and checkers read. Nothing here changes anything that an apply could see (a map that is being
  * resized moves a bucket when it is searched, and that is all). */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_retained.h"
 #include "nodes/queue_node/machine/queue_stored.h"
@@ -328,7 +329,7 @@ bool queue_sm_deleted(const struct queue_sm *sm, uint64_t topic, uint32_t partit
     return part_has_passed(p, offset) && !pends_within(p, offset, offset);
 }
 
-bool queue_sm_needs(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to)
+bool queue_sm_stores(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to)
 {
     const struct topic *t = topic_find_root(sm, topic);
     const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
@@ -365,5 +366,8 @@ void queue_sm_stats(struct queue_sm *sm, struct queue_sm_stats *out)
     out->backlog = sm->sizes.sum.backlog;
     out->bytes = sm->sizes.sum.bytes;
     out->memory = sm->n_slabs * sizeof(struct pend_slab) + sm->n_partitions * sizeof(struct partition) + sm->sizes.sum.memory;
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        out->memory += sm->outcome_usage[db].memory;
+    }
     out->memory += sm->dedup.n_records * (sizeof(struct record) + 128) + sm->dedup.n_idems * (sizeof(struct idem) + 64);
 }

@@ -1,6 +1,8 @@
 /* Implements queue_query_format.h. */
 #include "nodes/queue_node/machine/queue_query_format.h"
 
+#include "nodes/queue_node/machine/queue_description.h"
+
 enum { MESSAGE_NAME_BYTES = 12 };
 
 /* Returns the flags without which a leader of release 0.10.0 would leave out the last fields of the reply's rows. */
@@ -47,7 +49,10 @@ bool queue_query_decode(slice_t bytes, struct queue_query *q)
     q->count = reader_u32(&r);
     q->wait_ms = reader_u32(&r);
     q->ids = reader_bytes(&r);
-    size_t each = q->kind == QQ_FETCH ? sizeof(uint64_t) : q->kind == QQ_STATES ? MESSAGE_NAME_BYTES : 0;
+    size_t each = q->kind == QQ_FETCH      ? sizeof(uint64_t)
+                  : q->kind == QQ_STATES   ? MESSAGE_NAME_BYTES
+                  : q->kind == QQ_DESCRIBE ? MESSAGE_NAME_ROW_BYTES
+                                           : 0;
     bool ids_ok = each == 0 || q->ids.len == (size_t)q->count * each;
     return reader_done(&r) && kind_exists(q->kind) && ids_ok;
 }

@@ -1,6 +1,7 @@
 /* Restoring the queue state machine from a snapshot's records; queue_snapshot_load.c has those of partitions by the newest rules. What is malformed is refused whole and never asserts: every number
  * is checked against the invariants before anything relies on it. */
 #include "nodes/queue_node/machine/queue_claim_size.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/legacy/replay/snapshots/v1.h"
 #include "utils/alloc.h"
@@ -120,7 +121,7 @@ static bool load_end(struct queue_sm *sm, struct reader *r)
 {
     struct queue_restore *re = sm->restore;
     uint64_t count = reader_u64(r);
-    re->done = reader_done(r) && count == re->count && re->positions_left == 0 && queue_load_end_partition(sm) && stream_bytes_are_correct(sm);
+    re->done = reader_done(r) && count == re->count && re->positions_left == 0 && queue_load_end_partition(sm) && stream_bytes_are_correct(sm) && jobs_load_end(sm);
     streams_measure(sm, sm->key_memory);
     if (re->unsorted) {
         list_sort(&sm->partitions, by_serial);

@@ -1,6 +1,7 @@
 /* Implements queue_retained.h. A message is retained until the floor of its partition or lane has passed it, and then
  * for as long as a pend or the record of its delay holds it. */
 #include "nodes/queue_node/machine/queue_retained.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_priority.h"
@@ -84,10 +85,8 @@ static uint32_t count_rising(const struct holds *h)
     return count;
 }
 
-uint64_t queue_sm_count_needed(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from,
-                               uint64_t to, uint64_t *work)
+static uint64_t count_stored(const struct topic *t, uint32_t partition, uint64_t from, uint64_t to, uint64_t *work)
 {
-    const struct topic *t = topic_find_root(sm, topic);
     const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
     if (p == NULL || from >= p->end || to < p->start) {
         return 0;
@@ -105,4 +104,27 @@ uint64_t queue_sm_count_needed(const struct queue_sm *sm, uint64_t topic, uint32
     *work += h.visited;
     free(h.offsets);
     return count;
+}
+
+bool queue_sm_needs(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to)
+{
+    return queue_sm_stores(sm, topic, partition, from, to) ||
+           outcomes_count_kept(topic_find_root(sm, topic), partition, from, to) > 0;
+}
+
+uint64_t queue_sm_count_needed(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from,
+                               uint64_t to, uint64_t *work)
+{
+    const struct topic *t = topic_find_root(sm, topic);
+    uint64_t stored = count_stored(t, partition, from, to, work), kept = outcomes_count_kept(t, partition, from, to);
+    if (stored == 0 || kept == 0 || stored == to + 1 - from) {
+        return stored > 0 ? stored : kept;
+    }
+    const struct row_table *outcomes = job_table(topic_part(t, partition), JOB_OUTCOME_BY_OFFSET);
+    *work += kept;
+    for (const struct index_row *row = rows_from(outcomes, from); row != NULL && row->key <= to;
+         row = rows_from(outcomes, row->key + 1)) {
+        kept -= queue_sm_stores(sm, topic, partition, row->key, row->key);
+    }
+    return stored + kept;
 }

@@ -14,7 +14,7 @@ bool queue_sm_allows_rewrites(const struct queue_sm *sm);
 uint64_t queue_sm_count_needed(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from,
                                uint64_t to, uint64_t *work);
 
-/* Implements queue_sm_needs() for a partition with lanes. `to` is below the partition's end. */
+/* Implements queue_sm_stores() for a partition with lanes. `to` is below the partition's end. */
 bool lanes_need(const struct partition *p, uint64_t from, uint64_t to);
 
 #endif

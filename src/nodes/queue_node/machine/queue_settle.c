@@ -1,12 +1,13 @@
 /* How a delivery ends: ACK, NACK, EXTEND, the visibility deadline, RELEASE; and REDRIVE, which begins a dead message anew.
  *
- * Invariants: Q6 only the newest delivery of a message can settle it, until its deadline, whoever has the partition by then (S51, S53; before
+ * Invariants: Q6 only the newest delivery of a message can settle it, until its deadline (an ACK: until the next delivery), whoever has the partition by then (S51, S53; before
  * FEATURE_RECEIPTS under the position's generation alone); Q7 what is not acknowledged comes back, counted unless SILENT or released; Q8 a message is
  * dead exactly when its deliveries reached the limit or it was refused for good.
  *
  * Deadlines that pass in one entry are done in the order of (time, topic, partition, kind, position, offset), whatever order they were set in:
  * a restored replica does the same. */
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/reply_rows.h"
@@ -24,11 +25,32 @@ static uint64_t backoff_ms(const struct pend *r)
     return ms < c->backoff_ms_max ? ms : c->backoff_ms_max;
 }
 
+void pend_acknowledge(struct queue_sm *sm, struct pend *r, const struct settle_item *ack)
+{
+    struct partition *p = r->pos->part;
+    r->pos->acked++;
+    sm->stats.acked++;
+    queue_event(sm, QUEUE_EV_ACKED, p->topic, r->pos);
+    if (r->state == PEND_DEAD) {
+        queue_emit_woken(sm, p); /* The limit of dead letters may have held up a consumer. */
+    }
+    if (p->jobs != NULL || (ack != NULL && ack->outcome_ms > 0)) {
+        job_finish(sm, r, JOB_SUCCEEDED, ack);
+    }
+    if (MUTANT("Q6") && r->state == PEND_IN_FLIGHT && r->job == NULL) {
+        pend_return(sm, r, 0);
+    } else {
+        pend_done(sm, r);
+    }
+}
+
 static void fail(struct queue_sm *sm, struct pend *r, uint64_t delay_ms, slice_t reason, enum delivery_ending ending)
 {
     queue_snap_pend(sm, r);
     r->ending = (sm->cluster_version >= FEATURE_DELIVERY_ENDINGS ? ending : ENDING_UNKNOWN) & 3u;
-    if (pend_exhausted(r)) {
+    if (pend_is_acknowledged(r)) {
+        pend_acknowledge(sm, r, NULL);
+    } else if (pend_exhausted(r)) {
         pend_die(sm, r, reason);
     } else {
         uint64_t delay = delay_ms == SETTLE_DELAY_DEFAULT ? backoff_ms(r) : delay_ms;
@@ -92,7 +114,11 @@ static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *
     if (reason.len > LIMIT_REASON_BYTES && part_level(sm, r->pos->part) > LEVEL_AMPLE) {
         reason = queue_truncate_reason(reason, LIMIT_REASON_BYTES); /* A NACK is never refused for lack of memory. */
     }
-    if (it->mode == NACK_FATAL) {
+    if (pend_is_acknowledged(r)) {
+        pend_acknowledge(sm, r, NULL);
+    } else if (it->mode == NACK_FATAL) {
+        queue_snap_pend(sm, r);
+        r->ending = sm->cluster_version >= FEATURE_LATE_ACKS ? ENDING_FAILED : r->ending;
         pend_die(sm, r, reason);
     } else if (it->mode == NACK_FAIL) {
         fail(sm, r, it->delay_ms, reason, ENDING_FAILED);
@@ -142,7 +168,8 @@ static struct pend *find_delivery(const struct queue_sm *sm, const struct positi
         return open && (it->kind == SETTLE_ACK || r->state == PEND_IN_FLIGHT) ? r : NULL;
     }
     struct pend *r = pend_find(pos, it->receipt.offset);
-    if (r == NULL || r->state == PEND_DEAD || (r->state != PEND_IN_FLIGHT && !MUTANT("S53"))) {
+    bool is_late = r != NULL && r->ending == ENDING_TIMEOUT && r->delivery != 0 && it->kind == SETTLE_ACK && sm->cluster_version >= FEATURE_LATE_ACKS;
+    if (r == NULL || (!is_late && (r->state == PEND_DEAD || (r->state != PEND_IN_FLIGHT && !MUTANT("S53")))) || (it->is_early && pend_is_acknowledged(r))) {
         return NULL;
     }
     bool moved = it->receipt.generation != pos->generation && (sm->cluster_version < FEATURE_RECEIPTS || MUTANT("S51"));
@@ -172,19 +199,17 @@ static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t,
         return SETTLE_STALE;
     }
     queue_snap_touch(sm, p);
-    if (it->kind == SETTLE_ACK) {
-        pos->acked++;
-        sm->stats.acked++;
-        queue_event(sm, QUEUE_EV_ACKED, t, pos);
-        if (MUTANT("Q6")) {
-            pend_return(sm, r, 0);
-        } else {
-            pend_done(sm, r);
-        }
+    if (it->kind == SETTLE_ACK && it->is_early && r->state == PEND_IN_FLIGHT && !t->config.stream) {
+        job_acknowledge_early(sm, r);
+    } else if (it->kind == SETTLE_ACK) {
+        pend_acknowledge(sm, r, it);
     } else if (it->kind == SETTLE_NACK) {
         nack(sm, r, it, range);
     } else {
         extend(sm, r, it->delay_ms);
+        if (it->has_data) {
+            job_set_progress(sm, r, it->data);
+        }
     }
     return SETTLE_OK;
 }
@@ -306,6 +331,8 @@ static void due_one(struct queue_sm *sm, struct queue_due *d)
         part_dirty(sm, p);
     } else if (d->kind == QDUE_LIMITER) {
         limiter_on_timer(sm, d);
+    } else if (d->kind == QDUE_OUTCOMES) {
+        outcomes_on_timer(sm, p->jobs);
     } else if (d->kind == QDUE_PAUSE) {
         CONTAINER_OF(d, struct position, pause)->is_paused = false;
         queue_emit_woken(sm, p);

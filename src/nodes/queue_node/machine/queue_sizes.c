@@ -4,6 +4,7 @@
  *
  * These sizes are not replicated state, so they are not part of snapshots or digests. */
 #include "nodes/queue_node/machine/queue_sizes.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_readiness.h"
@@ -125,7 +126,7 @@ static struct topic_size size_of(const struct partition *p)
     s.memory = p->small.len + p->ids.blocks.len * (sizeof(struct id_block) + ID_BLOCK_BYTES) +
                p->marks.len * sizeof(struct mark) + p->keys.len * sizeof(uint32_t) + p->erased.len * sizeof(uint64_t) +
                p->digests.len * sizeof(uint64_t) + delays_bytes(p) + p->n_positions * sizeof(struct position) +
-               lanes_length(p) * lane_item_bytes(p);
+               lanes_length(p) * lane_item_bytes(p) + jobs_bytes(p);
     s.budgeted = sizeof *p + s.memory + (p->lanes != NULL ? p->lanes->newest.count * INDEXED_KEY_BYTES : 0);
     list_each (it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);

@@ -4,6 +4,7 @@
  * (R15) except a CLAIM that found nothing, which is not remembered; what is due is done with the TICK that the leader puts behind what came
  * before it (under CLUSTER_VERSION_FIRST before every entry). */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_fence.h"
@@ -16,7 +17,7 @@ void queue_out_clear(struct queue_out *o)
     buf_clear(&o->replies);
     buf_clear(&o->names);
     buf_clear(&o->keys);
-    o->n_results = o->n_appended = o->n_trimmed = o->n_woken = o->n_events = 0;
+    o->n_results = o->n_appended = o->n_trimmed = o->n_woken = o->n_departed = o->n_events = 0;
 }
 
 void queue_out_fini(struct queue_out *o)
@@ -27,6 +28,7 @@ void queue_out_fini(struct queue_out *o)
     free(o->appended);
     free(o->trimmed);
     free(o->woken);
+    free(o->departed);
     free(o->events);
     buf_fini(&o->names);
     *o = (struct queue_out){0};
@@ -89,6 +91,7 @@ struct queue_sm *queue_sm_new(const struct queue_sm_options *o)
     queue_snapshot_init(sm);
     queue_sizes_init(sm);
     queue_fences_init(sm);
+    jobs_init(sm);
     wheel_init(&sm->wheel, 0);
     list_init(&sm->overdue[DEADLINE_FIXED]);
     list_init(&sm->overdue[DEADLINE_RENEWABLE]);
@@ -106,6 +109,8 @@ void queue_sm_free(struct queue_sm *sm)
     list_each_safe(it, &sm->topics_all) {
         topic_free(sm, CONTAINER_OF(it, struct topic, all));
     }
+    rows_clear(&sm->batches); /* A snapshot that was refused may have left some. */
+    rows_clear(&sm->open_batches);
     map_fini(&sm->topics);
     map_fini(&sm->streams_by_name);
     map_fini(&sm->names);
@@ -224,9 +229,11 @@ void queue_dispatch(struct queue_sm *sm, struct reader *r)
         [QUEUE_OP_CONTROL] = queue_op_control,
         [QUEUE_OP_MEMORY] = queue_op_memory,
         [QUEUE_OP_RAISE_FENCE] = queue_op_raise_fence,
+        [QUEUE_OP_EVICT] = queue_op_evict,
     };
     uint32_t results = sm->out->n_results;
     ops[sm->head.kind](sm, r);
+    sm->departure = 0;
     if (sm->out->n_results > results) {
         reply_end(sm, results);
     } else {
@@ -287,7 +294,7 @@ bool queue_knows_op(const struct queue_sm *sm, enum queue_op_kind kind)
     static const uint8_t FIRST_VERSION[QUEUE_OP_MAX] = {
         [QUEUE_OP_AGAIN] = FEATURE_REDELIVERY, [QUEUE_OP_RESET_FENCE] = FEATURE_RESET_FENCE, [QUEUE_OP_PURGE] = FEATURE_ENGINE,
         [QUEUE_OP_CONTROL] = FEATURE_QUEUE_CONTROL, [QUEUE_OP_MEMORY] = FEATURE_QUEUE_CONTROL,
-        [QUEUE_OP_RAISE_FENCE] = FEATURE_TOPIC_FENCES};
+        [QUEUE_OP_RAISE_FENCE] = FEATURE_TOPIC_FENCES, [QUEUE_OP_EVICT] = FEATURE_OUTCOMES};
     return kind == QUEUE_OP_MANAGE_STREAM ? sm->key_streams : sm->cluster_version >= FIRST_VERSION[kind];
 }
 

@@ -69,6 +69,7 @@ enum queue_op_kind {
     QUEUE_OP_CONTROL,     /* cancels, redrives or discards messages, or pauses a consumer group (queue_control.h) */
     QUEUE_OP_MEMORY,      /* a u8 enum queue_memory_level, which the leader has measured (queue_budget.h) */
     QUEUE_OP_RAISE_FENCE, /* raises the fencing token that a topic remembers, or confirms it (queue_fence.h) */
+    QUEUE_OP_EVICT,       /* forgets the oldest outcomes of a database (queue_outcomes.h) */
     QUEUE_OP_MAX
 };
 
@@ -86,6 +87,7 @@ enum message_flags {
     MESSAGE_ID_AUTO_SEQ = 4, /* PUBLISH: id.ms is the client's, id.seq is chosen (XADD k 123-*) */
     MESSAGE_CREATED_TOPIC = 8, /* PUBLISH: its command has created the topic. It needs FEATURE_TENANTS, and is not stored. */
     MESSAGE_NX = 16,       /* PUBLISH: a duplicate is refused. It needs FEATURE_PUBLISH_NX, and is not stored. */
+    MESSAGE_JOB = 32,      /* PUBLISH: publish_item.job follows. The encoder sets it, and the decoder clears it. */
 };
 
 /* One message of a PUBLISH. `body` is everything that consumers see and the state machine does not look at: the door encodes key,
@@ -104,11 +106,14 @@ struct publish_item {
     uint64_t trim_maxlen;  /* XADD MAXLEN: UINT64_MAX: none */
     slice_t guard;         /* FENCE: the resource of `token`, empty: none */
     uint64_t token;        /* refused when a newer one of `guard` is remembered for this topic in this group, or was granted there */
+    slice_t job;           /* encoded job_options, which need FEATURE_OUTCOMES, or empty. A batch belongs to `user`. */
     slice_t body;
 };
 
 enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */, PUBLISH_TOO_LARGE, PUBLISH_NO_PRIORITIES /* it is a stream */,
-                      PUBLISH_NO_MEMORY, PUBLISH_NO_DISK, PUBLISH_NO_CHUNKS, PUBLISH_ID_IN_USE /* a duplicate with MESSAGE_NX */ };
+                      PUBLISH_NO_MEMORY, PUBLISH_NO_DISK, PUBLISH_NO_CHUNKS, PUBLISH_ID_IN_USE /* a duplicate with MESSAGE_NX */,
+                      PUBLISH_MERGED /* a waiting message has its unique key */, PUBLISH_NO_BATCH, PUBLISH_BATCH_EXISTS, PUBLISH_IS_SPREAD /* and has a batch */,
+                      PUBLISH_NO_JOBS /* it has job options, and is a stream */ };
 #define QUEUE_NO_MEMORY "-OOM the topics have filled QUEUE_MEMORY: nothing was published, consume or cancel messages, or raise it\r\n"
 
 #define QUEUE_NO_PRIORITIES "-WRONGTYPE a stream has no priorities: nothing was done, leave out PRIORITY or use a topic\r\n"
@@ -133,6 +138,10 @@ struct settle_item {
     struct stream_id id;
     uint64_t delay_ms;     /* NACK: SETTLE_DELAY_DEFAULT: back-off. EXTEND: from now */
     slice_t reason;        /* NACK: kept with a dead message, at most queue_reason_limit() bytes */
+    /* The rest needs FEATURE_OUTCOMES. */
+    bool has_data, is_early;
+    slice_t data, type;    /* the result of an ACK and its TYPE, or the progress of an EXTEND */
+    uint64_t outcome_ms;   /* ACK: 0 leaves it to the publisher */
 };
 enum settle_status { SETTLE_OK = 0, SETTLE_STALE, SETTLE_NO_GROUP };
 
@@ -251,6 +260,7 @@ struct delivery {
     uint32_t deliveries;   /* this one included */
     struct stream_id id;
     uint8_t previous;      /* an enum delivery_ending */
+    bool decides_outcome;
 };
 void queue_put_delivery(struct buf *out, const struct delivery *d);
 bool queue_get_delivery(struct reader *r, struct delivery *d);
@@ -272,6 +282,10 @@ struct queue_appended { uint64_t topic; uint32_t partition; uint64_t offset; str
 struct queue_trimmed { uint64_t topic; uint32_t partition; uint64_t start; };
 /* Something may have become available at this partition: consumers that wait are to be asked again. */
 struct queue_woken { uint64_t topic; uint32_t partition; };
+/* Some of the messages in [from, to) may have ended or died. */
+struct queue_departed { uint64_t topic; uint32_t partition; uint64_t from, to; };
+/* What the outcomes of a database take. These figures are equal on all replicas. */
+struct outcome_usage { uint64_t memory, disk; };
 
 /* What happened to messages, for the trace. Equal ones in a row are one; names are offsets into queue_out.names. */
 enum queue_event_kind { QUEUE_EV_PUBLISHED, QUEUE_EV_DELIVERED, QUEUE_EV_REDELIVERED, QUEUE_EV_ACKED, QUEUE_EV_NACKED, QUEUE_EV_DEAD };
@@ -288,11 +302,13 @@ struct queue_out {
     uint32_t n_trimmed, cap_trimmed;
     struct queue_woken *woken;
     uint32_t n_woken, cap_woken;
+    struct queue_departed *departed;
+    uint32_t n_departed, cap_departed;
     struct queue_event *events;
     uint32_t n_events, cap_events;
     struct buf names;
     struct buf keys;  /* buf_put_bytes each: names of streams that have become keys, or are none any more */
-    bool want_events; /* false: they are not collected */
+    bool want_events, want_departures; /* false: they are not collected */
 };
 void queue_out_clear(struct queue_out *o);
 void queue_out_fini(struct queue_out *o);
@@ -427,12 +443,15 @@ uint64_t queue_sm_find_id(const struct queue_sm *sm, uint64_t topic, uint32_t pa
 /* The first offset from this one on (reverse: up to it, the last one) at which a message may be; UINT64_MAX: there is none. O(pends) below what all groups have passed. */
 uint64_t queue_sm_there(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t offset, bool reverse);
 bool queue_sm_deleted(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t offset); /* below start, or erased */
-/* topic: its root, or its id. Does anyone still need a message of [from, to]: not consumed by every group, in flight, dead, or retained? For reclaiming space. */
+/* topic: its root, or its id. Does anyone still need a message of [from, to]: not consumed by every group, in flight, dead, or retained? */
+bool queue_sm_stores(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to);
+/* Tells the message store whether it must keep something in a range, which is stored or belongs to an outcome. */
 bool queue_sm_needs(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to);
 
 struct queue_sm_stats {
     uint64_t topics, partitions, messages, bytes, in_flight, dead;
     uint64_t published, duplicates, delivered, redelivered, acked, nacked, dead_lettered, redriven, expired, stale, refused_malformed;
+    uint64_t evicted_outcomes;
     uint64_t memory; /* estimate */
     uint64_t backlog; /* the messages that wait for a consumer */
     uint64_t key_streams; /* those of `topics` that the directory does not know */

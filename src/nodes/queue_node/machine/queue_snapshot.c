@@ -88,6 +88,7 @@ static bool write_table(struct queue_sm *sm, size_t max)
     case QAT_TOPICS: return snap_write(&sm->snap_writer, &queue_table_topics, &sm->topics_all, max);
     case QAT_FENCES: return snap_write(&sm->snap_writer, &queue_table_fences, &sm->fences.in_use, max);
     case QAT_PARTS: return queue_write_parts(sm, max);
+    case QAT_ROWS: return snap_write(&sm->snap_writer, &sm->rows.snap, &sm->rows.blocks, max);
     default: return dedup_write(&sm->dedup, sm->snap.table - QAT_ORIGINS, max);
     }
 }
@@ -130,6 +131,11 @@ uint64_t queue_sm_state_hash(const struct queue_sm *sm)
         buf_clear(&b);
         queue_put_partition(CONTAINER_OF(it, struct partition, all), &b);
         sum += hash_bytes(3, buf_slice(&b));
+    }
+    list_each(it, (struct list *)&sm->rows.blocks) {
+        buf_clear(&b);
+        row_block_save(CONTAINER_OF(it, struct snap_item, link), &b);
+        sum += hash_bytes(5, buf_slice(&b));
     }
     buf_clear(&b);
     list_each(it, (struct list *)&sm->fences.in_use) {

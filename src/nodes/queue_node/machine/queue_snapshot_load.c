@@ -16,12 +16,15 @@
  * - GROUP: a partition's consumer groups in the order of creation, each followed by its CONSUMERs and PENDs.
  * - CONSUMER: a consumer group's consumers, in the order of creation.
  * - PEND: a consumer group's pending deliveries, by offset.
+ * - PEND_JOB: from cluster version 13 on: the first start and the progress of the PEND before it.
+ * - ROWS: from cluster version 13 on: the blocks of the tables of outcomes, unique keys and batches.
  * - END: the number of partitions.
  *
  * From cluster version 9 on, the records of a partition (PART) and a consumer group (GROUP) have optional last
  * fields. The first is the topic directory's log index of the last QUEUE.FORGET or subscription, and then comes a
  * cursor for each priority. A pending delivery (PEND) has its priority in the upper four bits of its state. */
 #include "nodes/queue_node/machine/queue_claim_size.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
@@ -380,6 +383,10 @@ bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
         return reader_done(r) && sm->memory_level <= QUEUE_MEMORY_FULL;
     case QREC_CONSUMER:
         return load_consumer(sm, r);
+    case QREC_PEND_JOB:
+        return pend_job_load(sm, sm->restore->pos, r);
+    case QREC_ROWS:
+        return jobs_load_rows(sm, r);
     case QREC_PEND:
         return load_pend(sm, r);
     default:

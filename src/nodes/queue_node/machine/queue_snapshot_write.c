@@ -13,6 +13,7 @@
  * - The consumers and pends of a partition without a view are never copied, because they are unchanged or have all been
  * written. */
 #include "nodes/queue_node/machine/queue_claim_size.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_limits.h"
@@ -193,6 +194,9 @@ static void put_pend(const struct pend *r, struct buf *out)
         retry_put(r->retry, out);
     }
     record_end(out, at);
+    if (r->job != NULL) {
+        pend_job_put(r->job, out);
+    }
 }
 
 /* Returns one of the partition's arrays. `erased` stands for its erased offsets, which are not kept as an array. */
@@ -587,7 +591,7 @@ bool queue_write_parts(struct queue_sm *sm, size_t max)
             return false;
         }
         if (s->next == &sm->partitions) {
-            return snap_advance_to(&sm->snap_writer, (struct snap_position){{(uint64_t)QAT_END << 56, 0, 0}}, max);
+            return snap_advance_to(&sm->snap_writer, (struct snap_position){{(uint64_t)QAT_ROWS << 56, 0, 0}}, max);
         }
         struct partition *p = CONTAINER_OF(s->next, struct partition, all);
         s->next = s->next->next;

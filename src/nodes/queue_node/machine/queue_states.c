@@ -1,5 +1,7 @@
 /* Implements queue_states.h. */
 #include "nodes/queue_node/machine/queue_states.h"
+#include "nodes/queue_node/machine/queue_batches.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_priority.h"
@@ -83,18 +85,48 @@ static struct state_row state_in_all_groups(const struct state_query *q, const s
     return lowest;
 }
 
-/* `p` may be NULL. */
-static struct state_row state_of(const struct state_query *q, const struct partition *p, uint64_t offset)
+/* An outcome is the state of its message, except in a consumer group that has not decided it, or receives it again. */
+static struct state_row with_outcome(const struct state_query *q, const struct partition *p, struct state_row row)
 {
-    struct state_row row = {.state = JOB_UNKNOWN};
-    if (p != NULL && offset < p->end) {
-        const struct position *pos = q->group.len > 0 ? position_find(q->sm, p, q->group) : NULL;
-        row = pos != NULL                               ? state_at_position(q, pos, offset)
-              : q->group.len > 0 || p->n_positions == 0 ? state_for_new_group(q, p, offset)
-                                                        : state_in_all_groups(q, p, offset);
+    const struct outcome_row *stored = outcome_find(p, row.offset);
+    struct outcome o = stored != NULL ? outcome_unpack(stored) : (struct outcome){0};
+    enum job_state state = outcome_state(p, row.offset, q->now_log_ms);
+    bool is_other_group = q->group.len > 0 && o.group != 0 && o.group != (uint32_t)consumer_group_digest(q->group);
+    if (state == JOB_FINISHED || is_other_group || (q->group.len > 0 && row.state != JOB_FINISHED)) {
+        row.state = row.state == JOB_DELAYED && batch_holds(q->sm, p, row.offset) ? JOB_WAITING : row.state;
+        return row;
+    }
+    return (struct state_row){
+        .offset = row.offset, .state = (uint8_t)state, .deliveries = o.deliveries, .ms = o.ended_ms};
+}
+
+struct state_row queue_state_of(const struct state_query *q, const struct partition *p, uint64_t offset)
+{
+    if (p == NULL || offset >= p->end) {
+        return (struct state_row){.offset = offset, .state = JOB_UNKNOWN};
+    }
+    const struct position *pos = q->group.len > 0 ? position_find(q->sm, p, q->group) : NULL;
+    const struct request_run *request = q->group.len == 0 ? job_request(p, offset) : NULL;
+    struct state_row row = pos != NULL                               ? state_at_position(q, pos, offset)
+                           : q->group.len > 0 || p->n_positions == 0 ? state_for_new_group(q, p, offset)
+                                                                     : state_in_all_groups(q, p, offset);
+    if (request != NULL && row.state == JOB_FINISHED) { /* The consumer group that it names does not exist yet. */
+        row = state_for_new_group(q, p, offset);
     }
     row.offset = offset;
-    return row;
+    return p->jobs != NULL ? with_outcome(q, p, row) : row;
+}
+
+struct job_details job_details_of(const struct pend *r, uint64_t now_log_ms, uint64_t now_wall_ms)
+{
+    uint64_t delivered_ms =
+        r->delivery != 0 ? minus_or_zero(now_wall_ms, minus_or_zero(now_log_ms, r->delivered_ms)) : 0;
+    return (struct job_details){.deliveries = r->deliveries,
+                                .started_ms = r->job != NULL       ? r->job->started_ms
+                                              : r->deliveries == 1 ? delivered_ms
+                                                                   : 0,
+                                .error = r->note != NULL ? slice_of(r->note->reason, r->note->len) : retry_error(r),
+                                .progress = pend_progress(r)};
 }
 
 void queue_put_states(const struct state_query *q, uint32_t count, slice_t messages, struct buf *out)
@@ -107,7 +139,7 @@ void queue_put_states(const struct state_query *q, uint32_t count, slice_t messa
     buf_put_u32(out, count);
     for (struct reader r = reader_of(messages); count > 0; count--) {
         const struct partition *p = topic_part(t, reader_u32(&r));
-        struct state_row row = state_of(q, p, reader_u64(&r));
+        struct state_row row = queue_state_of(q, p, reader_u64(&r));
         state_row_put(out, &row);
     }
 }
@@ -129,6 +161,10 @@ static uint64_t next_pend(const struct position *pos, enum job_state state, uint
 static uint64_t next_candidate(const struct partition *p, const struct position *pos, enum job_state state,
                                uint64_t from)
 {
+    if (state == JOB_WAITING) {
+        const struct index_row *last = rows_from(job_table(p, JOB_BATCH_BY_OFFSET), from);
+        return last != NULL ? last->key : UINT64_MAX;
+    }
     const struct delayed *d =
         state == JOB_DELAYED && p->n_delayed > 0 ? delayed_next(p, &(struct delayed_cursor){from, 0}) : NULL;
     uint64_t next = d != NULL ? d->offset : UINT64_MAX;
@@ -157,7 +193,7 @@ void queue_put_scan(const struct state_query *q, const struct state_scan *scan, 
     buf_put_u32(out, 0);
     while (offset != UINT64_MAX && count < scan->count && examined + cost <= scan->records &&
            out->len - count_at < STATE_PAGE_BYTES) {
-        struct state_row row = state_of(q, p, offset);
+        struct state_row row = queue_state_of(q, p, offset);
         if (row.state == scan->state) {
             state_row_put(out, &row);
             count++;

@@ -1,24 +1,17 @@
-/* What moves or deletes by name: consumer groups (XGROUP), SEEK, TRIM (XTRIM), ERASE (XDEL), XSETID.
+/* What moves or deletes by name: consumer groups (XGROUP), TRIM (XTRIM), ERASE (XDEL), XSETID.
  *
  * Streams keep Redis' meaning: what is pending stays pending when its message is deleted or the group is moved. In a queue topic a message that is
  * deleted goes from every position that does not have it in flight, and a consumer's messages outlive the consumer (Q1). */
 #include "nodes/queue_node/machine/queue_snapshot.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_stored.h"
-#include "nodes/queue_node/machine/queue_retries.h"
-
-static uint64_t seek_target(const struct partition *p, enum seek_to to, uint64_t offset)
-{
-    uint64_t at = to == SEEK_END ? p->end : to >= SEEK_OFFSET ? offset : p->floor;
-    at = at < p->floor ? p->floor : at;
-    return at < p->end ? part_skip_gap(p, at) : p->end;
-}
 
 uint64_t part_offset_after(const struct partition *p, struct stream_id id)
 {
     bool highest = ++id.seq == 0 && ++id.ms == 0;
-    return seek_target(p, SEEK_OFFSET, highest ? p->end : ids_find(&p->ids, id, p->end));
+    return part_seek_target(p, SEEK_OFFSET, highest ? p->end : ids_find(&p->ids, id, p->end));
 }
 
 /* IDs must ascend with offsets, both in the index of IDs and among each group's pending entries. */
@@ -49,7 +42,7 @@ static void group_create(struct queue_sm *sm, struct partition *p, const struct 
         queue_reply(sm, QUEUE_IS_STRING);
     } else {
         struct position *pos = position_new(sm, p, o->group);
-        pos->next = seek_target(p, o->start, o->offset);
+        pos->next = part_seek_target(p, o->start, o->offset);
         if (pos->next > p->floor) {
             struct id_cursor c = {0};
             pos->last_id = ids_get(&p->ids, &c, part_before(p, pos->next));
@@ -57,6 +50,8 @@ static void group_create(struct queue_sm *sm, struct partition *p, const struct 
         if (o->start == SEEK_BEGIN) {
             position_adopt(sm, pos, 0);
         }
+        sm->departure = JOB_SKIPPED;
+        part_note_departure(sm, p, p->start, pos->next);
         part_dirty(sm, p);
         queue_emit_woken(sm, p);
         queue_reply_u64(sm, QUEUE_DONE, 1);
@@ -95,6 +90,8 @@ static void group_subscribe(struct queue_sm *sm, const struct topic *t, const st
 static void group_destroy(struct queue_sm *sm, struct partition *p, struct position *pos)
 {
     uint64_t pending = position_unsettled(pos);
+    sm->departure = JOB_SKIPPED;
+    part_note_departure(sm, p, p->start, p->end);
     position_hand_back(sm, pos);
     position_free(sm, pos);
     part_dirty(sm, p);
@@ -166,87 +163,12 @@ void queue_op_group(struct queue_sm *sm, struct reader *r)
     }
 }
 
-/* All of a queue topic's position but what is dead and stays behind its new place, and what its new place is in front of and `next`, which
- * stops at the floor, is not: that begins anew, or nobody would get it any more (Q1, Q12). From the back: nothing becomes ready on the way. */
-static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t place)
-{
-    if (place >= pos->part->end && pos->n_dead + pos->n_deferred == 0) {
-        position_clear_pends(sm, pos);
-    }
-    for (struct list *it = pos->pends.prev, *before; it != &pos->pends; it = before) {
-        before = it->prev;
-        struct pend *r = CONTAINER_OF(it, struct pend, all);
-        bool stays_taken = position_has_taken(pos, r->offset);
-        if (r->state == PEND_DEAD && stays_taken) {
-            continue;
-        }
-        struct consumer *c = r->consumer;
-        pend_leave(sm, r);
-        if (r->chain != NULL) {
-            r->chain->active = r->chain->active == r ? NULL : r->chain->active;
-            pend_drop_key(sm, r);
-        }
-        if (r->offset >= place && stays_taken) {
-            r->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
-            r->deliveries = 0;
-            retry_forget(r);
-            r->delivery = part_includes_held(sm, pos->part) ? 0 : r->delivery;
-        } else {
-            pend_free(sm, r);
-        }
-        consumer_rest(sm, pos, c);
-    }
-    position_forget_deferred(sm, pos, place);
-}
-
-void queue_op_seek(struct queue_sm *sm, struct reader *r)
-{
-    struct queue_seek o;
-    struct partition *p = queue_get_seek(r, sm->cluster_version, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
-    if (p == NULL) {
-        return;
-    }
-    struct position *pos = position_find(sm, p, o.group);
-    bool make = pos == NULL && !p->topic->config.stream && part_refuses_position(sm, p) == NULL;
-    pos = make ? position_new(sm, p, o.group) : pos;
-    if (pos == NULL && p->is_upgraded && part_level(sm, p) >= LEVEL_SCARCE) {
-        queue_reply_limit(sm, part_refuses_position(sm, p));
-        return;
-    }
-    if (pos == NULL) {
-        queue_reply(sm, QUEUE_NO_GROUP);
-        return;
-    }
-    uint64_t place = o.to == SEEK_BEGIN ? 0 : o.to == SEEK_END ? p->end : o.to == SEEK_ID ? part_stored_after(sm, p, o.id) : o.offset;
-    uint64_t next = seek_target(p, SEEK_OFFSET, place);
-    pos->next = next;
-    position_rewind_lanes(pos);
-    if (!p->topic->config.stream) {
-        forget_pends(sm, pos, place);
-    }
-    if (o.to == SEEK_BEGIN || part_includes_held(sm, p)) {
-        position_adopt(sm, pos, place);
-    }
-    if (!p->topic->config.stream) {
-        position_ready_new(sm, pos);
-    }
-    struct id_cursor c = {0};
-    pos->last_id = next > p->floor ? ids_get(&p->ids, &c, part_before(p, next)) : (struct stream_id){0, 0};
-    pos->last_id = o.to == SEEK_ID && p->topic->config.stream ? o.id : pos->last_id;
-    pos->entries_read = o.sets_read && p->topic->config.stream ? o.entries_read : ENTRIES_READ_DERIVED;
-    part_dirty(sm, p);
-    queue_emit_woken(sm, p);
-    queue_reply_u64(sm, QUEUE_DONE, next);
-    if (make && p->topic->config.partitions > 1 && sm->cluster_version >= FEATURE_TENANTS) {
-        buf_put_u8(&sm->out->replies, 1); /* This marks a new position, which is removed if another partition refuses. */
-    }
-}
-
 void queue_op_trim(struct queue_sm *sm, struct reader *r)
 {
     struct queue_trim o;
     struct partition *p = queue_get_trim(r, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p != NULL) {
+        sm->departure = JOB_PURGED;
         queue_reply_u64(sm, QUEUE_DONE, part_trim_stored(sm, p, o.start));
     }
 }
@@ -263,6 +185,8 @@ void queue_op_purge(struct queue_sm *sm, struct reader *r)
         return;
     }
     uint64_t deleted = part_depth(p) + part_held(p), expired = p->expired;
+    sm->departure = JOB_PURGED;
+    part_note_departure(sm, p, p->start, p->end);
     delays_begin_bulk(p);
     delayed_each(d, p, 0) {
         delayed_remove(sm, d);
@@ -308,6 +232,7 @@ bool part_erase(struct queue_sm *sm, struct partition *p, uint64_t offset, bool 
     p->max_deleted_id = !trims && stream_id_cmp(id, p->max_deleted_id) > 0 ? id : p->max_deleted_id;
     offset_set_add(&p->erased, offset);
     lanes_erase(p, offset);
+    part_note_departure(sm, p, offset, offset + 1);
     part_dirty(sm, p);
     return true;
 }
@@ -324,6 +249,7 @@ void queue_op_erase(struct queue_sm *sm, struct reader *r)
         return;
     }
     uint64_t n = 0;
+    sm->departure = o.trims ? JOB_PURGED : JOB_CANCELLED;
     for (uint32_t i = 0; i < o.n; i++) {
         n += part_erase(sm, p, slice_u64_at(o.offsets, i), o.trims);
     }

@@ -1,6 +1,7 @@
 /* Validates and applies the queue operations of a transaction. They publish messages or settle deliveries (ACK, NACK
  * and EXTEND), and run in order within one entry (queue_sm.h). */
 #include "nodes/queue_node/machine/queue_authorize.h"
+#include "nodes/queue_node/machine/queue_batches.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_priority.h"
@@ -155,11 +156,12 @@ uint32_t queue_txn_drained_databases(const struct queue_sm *sm, slice_t all, boo
     return drained & b.acknowledging;
 }
 
-/* Remembers the results of queue_txn_drained_databases() while a transaction is validated. */
+/* What is remembered while a transaction is validated, mainly the results of queue_txn_drained_databases(). */
 struct draining {
     slice_t all;
     bool is_known[2];
     uint32_t databases[2];
+    struct row_table batches; /* as batches_admit() plans them */
 };
 
 static bool drains(const struct queue_sm *sm, struct draining *d, const struct topic *t, bool must_shrink)
@@ -190,6 +192,12 @@ static bool validate_publish(const struct queue_sm *sm, struct reader r, struct 
         }
         if (it.priority > 0 && t->config.stream) {
             buf_append_str(why, QUEUE_NO_PRIORITIES);
+            return false;
+        }
+        enum publish_status of_job =
+            it.job.len > 0 && !queue_is_repeat(sm, &it) ? batches_admit(sm, t, &it, &d->batches) : PUBLISH_OK;
+        if (of_job != PUBLISH_OK) {
+            buf_append_str(why, job_refusal(of_job));
             return false;
         }
         if (part_is_full(sm, topic_part(t, it.partition), &it, *before)) {
@@ -261,11 +269,12 @@ bool queue_sm_validate(const struct queue_sm *sm, slice_t all, struct buf *why)
     struct step s;
     bool valid = r.ok;
     uint32_t before = 0;
-    struct draining d = {.all = all};
+    struct draining d = {.all = all, .batches.row_bytes = sizeof(struct index_row)};
     while (valid && reader_left(&r) > 0) {
         valid = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? validate_publish(sm, s.body, &d, &before, why)
                                                                       : validate_settle(sm, s.body, why));
     }
+    rows_clear(&d.batches);
     if (!valid && why->len == 0) {
         resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done");
     }

@@ -63,10 +63,11 @@ static inline uint32_t publish_row_partition(const struct publish_row *row, uint
     return partitions > 1 && row->id.ms == DUPLICATE_ELSEWHERE_MS ? (uint32_t)row->id.seq : asked;
 }
 
-/* A struct delivery, for queue_put_delivery() and queue_get_delivery(). Older releases read the first two fields as one
- * u32, which works because `previous` is 0 at their cluster versions. */
+/* A struct delivery, for queue_put_delivery() and queue_get_delivery(). Older releases read the first three fields as
+ * one or two, which works because the later ones are 0 at their cluster versions. */
 #define DELIVERY_ROW(F, d) \
-    F(u16, d->receipt.partition) F(u16, d->previous) F(u64, d->receipt.generation) F(u64, d->receipt.offset) \
+    F(u16, d->receipt.partition) F(u8, d->previous) F(u8, d->decides_outcome) \
+    F(u64, d->receipt.generation) F(u64, d->receipt.offset) \
     F(u64, d->receipt.delivery) F(u32, d->deliveries) ID_FIELDS(F, d->id)
 
 /* A NACK_SILENT with this reason gives back a delivery that no client has seen. Those of one claim come in reverse

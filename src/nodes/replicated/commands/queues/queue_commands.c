@@ -43,9 +43,10 @@ void queue_publish_command(struct command_context *c)
     }
     struct buf body = {0}, op = {0}, result = {0};
     struct publish_item item = publish_item_of(c->argv[2], &o, c->wall_ms, &body);
-    item.user = o.id.len > 0 ? x->current.caller.user : 0;
+    item.user = o.id.len > 0 || o.has_job ? x->current.caller.user : 0;
     item.topic = queue_topic_id(t);
     item.partition = choose_partition(x, t, &o);
+    bool is_unique = publish_place_unique(&item, queue_topic_partitions(t), &item.partition);
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_PUBLISH, .wall_ms = c->wall_ms});
     queue_put_publish(&op, 1);
     queue_put_item(&op, &item);
@@ -59,9 +60,9 @@ void queue_publish_command(struct command_context *c)
         reply_head_get(&r);
         answered = publish_row_get(&r, &row);
     }
-    if (answered && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE)) {
-        put_message_id(c->reply, c->argv[1], publish_row_partition(&row, item.partition, queue_topic_partitions(t)),
-                       row.offset);
+    if (answered && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE || row.status == PUBLISH_MERGED)) {
+        put_published(c->reply, c->argv[1], publish_row_partition(&row, item.partition, queue_topic_partitions(t)),
+                      row.offset, publish_reply_of(is_unique, row.status));
     } else {
         put_publish_refusal(c->reply, x->env.version, row.status, c->argv[1], row.offset, &item);
     }
@@ -76,14 +77,13 @@ static void settle(struct command_context *c, enum settle_kind kind)
     struct parser p = command_parser(c);
     struct settle_arguments a;
     const struct topic *t = queue_parse_settle(&p, kind, &a) ? find_topic(c) : NULL;
-    struct receipt *receipts = t != NULL ? xmalloc(a.n_receipts * sizeof *receipts) : NULL;
+    struct settle_item *items = t != NULL ? xmalloc(a.n_receipts * sizeof *items) : NULL;
     struct buf op = {0}, result = {0};
-    if (t != NULL && queue_parse_receipts(&p, a.n_receipts, UINT32_MAX, receipts)) {
+    if (t != NULL && queue_parse_receipts(&p, &a, UINT32_MAX, items)) {
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_SETTLE, .wall_ms = c->wall_ms});
         queue_put_settle(&op, queue_topic_id(t), a.group, a.n_receipts);
         for (uint32_t i = 0; i < a.n_receipts; i++) {
-            a.item.receipt = receipts[i];
-            queue_put_settle_item(&op, &a.item);
+            queue_put_settle_item(&op, &items[i]);
         }
         execution_apply_op(c->run, SERVICE_QUEUE, buf_slice(&op), &result);
         struct reader r = reader_of(buf_slice(&result));
@@ -94,7 +94,7 @@ static void settle(struct command_context *c, enum settle_kind kind)
         }
         put_settled(c->reply, settled, true);
     }
-    free(receipts);
+    free(items);
     buf_fini(&op);
     buf_fini(&result);
 }

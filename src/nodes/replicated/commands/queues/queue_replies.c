@@ -2,6 +2,7 @@
 #include "nodes/replicated/commands/queues/queue_replies.h"
 
 #include "communication/resp.h"
+#include "nodes/queue_node/machine/queue_batches.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "utils/database.h"
 #include "utils/limits.h"
@@ -68,6 +69,19 @@ void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t o
     resp_bulk(b, slice_of(text, topic.len + 1 + len));
 }
 
+void put_published(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset, enum publish_reply form)
+{
+    if (form != PUBLISH_REPLY_ID) {
+        resp_map(b, 2);
+        resp_bulk_str(b, "id");
+    }
+    put_message_id(b, topic, partition, offset);
+    if (form != PUBLISH_REPLY_ID) {
+        resp_bulk_str(b, "stored");
+        resp_int(b, form == PUBLISH_REPLY_STORED);
+    }
+}
+
 void put_no_topic(struct buf *b, slice_t topic)
 {
     resp_error(b, "NOTOPIC", "no such topic '%.*s': QUEUE.CREATE makes it, QUEUE.LIST shows those there are",
@@ -111,6 +125,12 @@ void put_publish_refusal(struct buf *b, uint32_t cluster_version, enum publish_s
     case PUBLISH_ID_IN_USE:
         resp_error(b, "DUPLICATE",
                    "a message was published with this ID a short time ago: nothing was stored, choose a new ID");
+        break;
+    case PUBLISH_NO_BATCH:
+    case PUBLISH_BATCH_EXISTS:
+    case PUBLISH_IS_SPREAD:
+    case PUBLISH_NO_JOBS:
+        buf_append_str(b, job_refusal(st));
         break;
     case PUBLISH_FENCED:
         resp_error(b, "FENCED", "token %llu of '%.*s' is old, %llu was seen: the lock was lost, stop",

@@ -10,6 +10,16 @@
 void put_receipt(struct buf *b, const struct receipt *r);
 void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset);
 
+/* The reply to a publish is its message's ID. With UNIQUE it is a map, which also says whether it was stored. */
+enum publish_reply { PUBLISH_REPLY_ID, PUBLISH_REPLY_STORED, PUBLISH_REPLY_MERGED };
+
+static inline enum publish_reply publish_reply_of(bool is_unique, enum publish_status status)
+{
+    return !is_unique ? PUBLISH_REPLY_ID : status == PUBLISH_MERGED ? PUBLISH_REPLY_MERGED : PUBLISH_REPLY_STORED;
+}
+
+void put_published(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset, enum publish_reply form);
+
 /* Returns false if the text is no receipt. */
 bool get_receipt(slice_t s, struct receipt *r);
 
