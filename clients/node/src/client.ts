@@ -2,7 +2,6 @@
 import { acquire, ACQUIRE_OPTIONS, type AcquireOptions } from './acquire';
 import { type Abortable, checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
 import { Cache } from './cache';
-import { Calls } from './call';
 import { Cluster, type Logger } from './cluster';
 import { Election } from './election';
 import { type EndpointOptions, type Environment, parseEndpoints } from './endpoint';
@@ -51,13 +50,11 @@ type Use<T> = (lock: Lock) => T | PromiseLike<T>;
 export class Client {
   readonly cache: Cache;
   readonly #cluster: Cluster;
-  readonly #calls: Calls;
 
   /** @internal */
   constructor(cluster: Cluster) {
     this.cache = new Cache(cluster);
     this.#cluster = cluster;
-    this.#calls = new Calls(cluster);
   }
 
   /** Waits for the lock `name`, which is then renewed until it is released. Locks are not reentrant. */
@@ -92,7 +89,7 @@ export class Client {
 
   /** Returns the queue of that name, without contacting the cluster. */
   queue(topic: string): Queue {
-    return new Queue(this.#cluster, nonEmpty('topic', topic), this.#calls);
+    return new Queue(this.#cluster, nonEmpty('topic', topic));
   }
 
   /** Sends any command, and returns its RESP2 reply. One that changes its connection, such as MULTI, is refused. */

@@ -6,7 +6,7 @@ import { exchange, type Link, transact } from './request';
 
 const SHOWN_LENGTH_MAX = 100;
 
-/** A command of a commit has failed. The others took effect, and the message is acknowledged. */
+/** A command of a commit has failed. The others took effect, and the message has become a dead letter. */
 export class CommitError extends SynaxisError {
   constructor(message: string, code: string, readonly replies: Reply[]) {
     super(message, code);
@@ -17,7 +17,7 @@ const shown = (argument: Argument): string => String(argument).slice(0, SHOWN_LE
 export const hashTag = (name: string): string | undefined => /^[^{]*(\{[^}]+\})/.exec(name)?.[1];
 
 /**
- * Executes commands, and then one with receipts. If any receipt is stale, the transaction has no effect.
+ * Executes commands, and then an acknowledgement. If its receipt is stale, the transaction has no effect.
  *
  * `onSent` is called whenever MULTI is written. Its reply needs no flush, so the rest is normally written before a
  * QUEUE.CONSUME that starts at the same time returns.
@@ -34,15 +34,14 @@ export async function commitWith(
   return asList(await exchange(cluster, 'idempotent', settlement, options, attempt));
 }
 
-/** Returns an error for each command that has failed. It shows the key, but no values. */
-export function failedCommands(id: string, commands: Argument[][], replies: Reply[]): CommitError[] {
-  return commands.flatMap((command, index) => {
-    const reply = replies[index];
-    if (!(reply instanceof SynaxisError)) return [];
-    const text = `the message ${id} was acknowledged, but command ${index + 1} of its commit ` +
-      `(${command.slice(0, 2).map(shown).join(' ')}) failed: ${reply.message}`;
-    return new CommitError(text, reply.code, replies);
-  });
+/** Returns an error for the first command that has failed. It shows the key, but no values. */
+export function failedCommand(id: string, commands: Argument[][], replies: Reply[]): CommitError | undefined {
+  const index = replies.findIndex((reply) => reply instanceof SynaxisError);
+  const [reply, command = []] = [replies[index], commands[index]];
+  if (!(reply instanceof SynaxisError)) return undefined;
+  const text = `the message ${id} is not delivered again, because command ${index + 1} of its commit ` +
+    `(${command.slice(0, 2).map(shown).join(' ')}) failed: ${reply.message}`;
+  return new CommitError(text, reply.code, replies);
 }
 
 /** Adds to a CROSSGROUP error how to name the topic, and returns any other error unchanged. */
@@ -52,7 +51,7 @@ export function withNamingAdvice(error: unknown, topic: string, commands: Argume
   const tag = hashTag(topic) ?? hashTag(key) ?? '{app}';
   const tagged = (name: string): string => (hashTag(name) === tag ? name : tag + name);
   return new RefusedError(
-    'CROSSGROUP commit() needs the topic and its keys in one Raft group: give them the same hash tag, as in ' +
+    'CROSSGROUP a commit or a chain needs all its topics and keys in one Raft group: give them one hash tag, as in ' +
     `the topic '${tagged(topic)}' and the key '${tagged(key)}'. The server said: ${error.message}`, error.code);
 }
 

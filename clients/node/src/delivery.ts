@@ -1,7 +1,7 @@
 /** One delivery of a message: it runs the handler, extends the delivery meanwhile, and reports the outcome. */
 import { types } from 'node:util';
 
-import { CommitError, commitWith, failedCommands, stoppedHalfway, withNamingAdvice } from './commit';
+import { CommitError, commitWith, failedCommand, stoppedHalfway, withNamingAdvice } from './commit';
 import {
   describe, hasCode, ignore, isTransient, lacksRoom, RefusedError, StoppedError, UnknownOutcomeError,
 } from './errors';
@@ -10,9 +10,9 @@ import { decisive, formatFailure, leavesOf } from './failure';
 import type { Group } from './group';
 import { type CommitOptions, DeadLetter, type Handler, type Message, Postpone, Retry } from './message';
 import {
-  applicationCommand, asBytes, asHeaders, asNumber, asText, type Command, encode, field, type Reply,
+  applicationCommand, type Argument, asBytes, asHeaders, asNumber, asText, type Command, encode, field, type Reply,
 } from './protocol';
-import { Caller, withoutReplyHeader } from './result';
+import { resultOptions, typedResult } from './result';
 import { at, type Cancel, checkingController, longerPause, now, pause, RETRY_PAUSE } from './time';
 
 const FALLBACK_VISIBILITY = 30_000;
@@ -21,19 +21,24 @@ const OVERDUE_GRACE = 500; // how long after its time limit a handler is abandon
 const ROOM_DELAY = 3000; // how long a message is postponed after its handler has found a database full
 const ROOM_PAUSE = 100; // Its slot rests this long, so that the worker does not race through a backlog that cannot fit.
 
-/** Executes writes and a delivery's acknowledgement in one transaction. It returns their replies in that order. */
-export type Commit = (receipt: string, onSent: () => void) => Promise<Reply[]>;
+/** How a policy's delivery is acknowledged. */
+export interface Success {
+  /** These are options of QUEUE.ACK. */
+  options: Argument[];
+  /** These are executed in one transaction with the acknowledgement. */
+  commands: Argument[][] | undefined;
+}
 
 /** Decides about a delivery in place of the worker's options and the topic's. Tasks have one for each delivery. */
 export interface Policy {
   readonly timeLimit: number;
   readonly maxDeliveries: number;
+  /** The handler's reports of progress need the receipt until this is fulfilled. */
+  readonly unsent: Promise<void> | undefined;
   /** This is the handler. */
-  handle(): Promise<void>;
-  /** The handler has succeeded. Returns the commit, or undefined if an acknowledgement is enough. */
-  succeed(): Commit | undefined;
-  /** Reports a failed delivery. */
-  reject(error: unknown, reason: string): Promise<void>;
+  handle(): Promise<Success>;
+  /** Reports a failed delivery. `isFinal` means that the server has refused its commands, so that no retry can help. */
+  reject(error: unknown, reason: string, isFinal: boolean): Promise<void>;
 }
 
 /** What the deliveries of one QUEUE.CONSUME have in common. */
@@ -89,7 +94,8 @@ export class Delivery<T> implements Message<T> {
   readonly #publishedAt: Reply | undefined;
   readonly #policy: Policy | undefined;
   readonly #extension: Extension;
-  readonly #caller: Caller | undefined;
+  /** The acknowledgement decides an outcome, which keeps the handler's result. */
+  readonly #wantsResult: boolean;
   /** Most handlers never use the signal, which is slow to create. */
   #controller: AbortController | undefined;
   #result: unknown;
@@ -97,9 +103,9 @@ export class Delivery<T> implements Message<T> {
   #limitAt = Infinity;
   /** This is the first reason for which the delivery was lost. */
   #loss: Failure;
-  /** These two losses are final. After an expiry on our own clock, the server may still accept the receipt. */
+  /** Only this loss is final. After any other, the server may still accept the receipt. */
   #overdue: Failure;
-  #stale: Failure;
+  #isStale = false;
   #isHandled = false;
   #isUnreported = false;
   /** The handler has read `lost` as true. It may then have stopped early, as it may if it has the signal. */
@@ -119,9 +125,8 @@ export class Delivery<T> implements Message<T> {
     const key = field(reply, 'key');
     this.key = key ? asText(key) : null;
     this.payload = asBytes(field(reply, 'payload'));
-    const headers = asHeaders(field(reply, 'headers'));
-    this.headers = withoutReplyHeader(headers);
-    this.#caller = Caller.from(headers, terms.group);
+    this.headers = asHeaders(field(reply, 'headers'));
+    this.#wantsResult = !terms.policyOf && field(reply, 'outcome') === 1;
     this.deliveries = asNumber(field(reply, 'deliveries'));
     this.#terms = terms;
     const previous = this.deliveries > 1 && field(reply, 'previous');
@@ -193,12 +198,16 @@ export class Delivery<T> implements Message<T> {
     if (this.#commit || this.#isHandled) {
       return Promise.reject(new TypeError('commit() may be called only once, and before the handler ends'));
     }
-    return this.#noteCommit(this.#transact(given));
+    const options = (given.at(-1)?.constructor?.name === 'Object' ? given.pop() : {}) as CommitOptions;
+    const replies = this.#noteCommit(this.#transact(given as Command[], options));
+    if (options.throwOnError ?? true) return replies;
+    const lenient = replies.catch((error: unknown) => (error instanceof CommitError ? error.replies : replies));
+    lenient.catch(ignore); // A handler need not await its commit.
+    return lenient;
   }
 
   #noteCommit(replies: Promise<Reply[]>): Promise<Reply[]> {
-    this.#commit = replies.then(() => undefined)
-      .catch((error: unknown) => (error instanceof CommitError ? undefined : { error }));
+    this.#commit = replies.then(() => undefined, (error: unknown) => ({ error }));
     return replies;
   }
 
@@ -304,28 +313,53 @@ export class Delivery<T> implements Message<T> {
   async #noteStale(error: unknown): Promise<void> {
     await this.#commitAttempt; // The receipt is also stale after the handler's own commit.
     if (this.#isSettling || this.#expiresAt === Infinity) return;
-    this.#stale = { error };
+    this.#isStale = true;
     this.#lose(error);
   }
 
   async #report(handlerFailure: Failure, onAckSent: () => void): Promise<void> {
-    const { group, receivedAt } = this.#terms;
-    const commit = handlerFailure ? undefined : this.#policy?.succeed();
-    if (commit) void this.#noteCommit(this.#executeWhenRoom(() => commit(this.receipt, onAckSent)));
+    if (this.#policy?.unsent) await this.#policy.unsent;
+    const success = handlerFailure || !this.#policy ? undefined : this.#result as Success;
+    const { commands, options } = success ?? {};
+    const chain = commands && options && (() => this.#commitOnce(commands, options, onAckSent));
+    if (chain) void this.#noteCommit(this.#executeWhenRoom(chain));
     const commitFailure = await this.#commit;
     const cause = commitFailure?.error;
+    // The server has settled the message.
+    if (cause instanceof CommitError) return this.#terms.group.cluster.warn(cause.message);
     // As with a plain acknowledgement, neither an outage nor a stale receipt is a failure of the handler.
-    if (commit && (isTransient(cause) || hasCode(cause, 'STALERECEIPT')) && !this.#isExcused) throw cause;
+    if (chain && (isTransient(cause) || hasCode(cause, 'STALERECEIPT')) && !this.#isExcused) {
+      void this.#repeat(chain, cause);
+      throw cause;
+    }
     const failure = stoppedHalfway(cause) ? { error: new DeadLetter(cause.message) } : handlerFailure ?? commitFailure;
     const isCommitted = this.#commit !== undefined && !commitFailure;
-    if (failure) return this.#reportFailure(failure.error, isCommitted);
-    if (this.#caller && !this.#stale) await this.#caller.sendResult(this.#result);
-    if (isCommitted) return;
-    await this.#settle(() => group.acknowledge(this.receipt, receivedAt, onAckSent));
+    if (failure) return this.#reportFailure(failure.error, isCommitted, Boolean(chain));
+    if (this.#wantsResult) return this.#acknowledge(await resultOptions(this.#result), onAckSent);
+    if (!isCommitted) await this.#acknowledge(options ?? [], onAckSent);
+  }
+
+  async #acknowledge(options: Argument[], onSent: () => void): Promise<void> {
+    const { group, receivedAt } = this.#terms;
+    const send = (): Promise<void> => group.acknowledge(this.receipt, options, receivedAt, onSent);
+    try {
+      await this.#settle(send);
+    } catch (error) {
+      void this.#repeat(send, error);
+      throw error;
+    }
     this.#expiresAt = Infinity; // No other worker can get the message any more.
   }
 
-  async #reportFailure(thrown: unknown, isCommitted: boolean): Promise<void> {
+  /** Repeats an acknowledgement through an outage, because its receipt is valid until the next delivery. */
+  async #repeat(send: () => Promise<unknown>, failure: unknown): Promise<void> {
+    const { stopping } = this.#terms;
+    for (let error = failure; isTransient(error) && !hasCode(error, 'STALERECEIPT') && !stopping.aborted;) {
+      error = await pause(RETRY_PAUSE).then(send).then(ignore, (next: unknown) => next);
+    }
+  }
+
+  async #reportFailure(thrown: unknown, isCommitted: boolean, isFromChain: boolean): Promise<void> {
     const { group, isShutdown, onFailure, stopping } = this.#terms;
     const error = decisive(thrown);
     if (!isCommitted) {
@@ -337,7 +371,7 @@ export class Delivery<T> implements Message<T> {
         await this.handBack(ROOM_DELAY, describe(error));
         return pause(ROOM_PAUSE, [stopping]);
       }
-      const isInterrupted = this.#loss !== undefined && !this.#overdue && !this.#stale;
+      const isInterrupted = this.#loss !== undefined && !this.#overdue && !this.#isStale;
       const isDeliberate = error instanceof DeadLetter || error instanceof Retry;
       // A job can cause its own loss, so it is excused only once.
       if (isInterrupted && !isDeliberate && onFailure(this.id) && await group.allowsRetries()) {
@@ -352,12 +386,10 @@ export class Delivery<T> implements Message<T> {
       group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${text}`);
     }
     const [mode, reason] = rejection(error);
-    if (!isCommitted) {
-      onFailure(this.id);
-      const policy = this.#policy;
-      await (policy ? this.#settle(() => policy.reject(error, reason)) : this.#reject(mode, reason));
-    }
-    await (isCommitted ? this.#caller?.send('error', reason) : this.#caller?.send('nacked'));
+    if (isCommitted) return this.#wantsResult ? this.#acknowledge(typedResult('error', reason), ignore) : undefined;
+    onFailure(this.id);
+    const policy = this.#policy;
+    await (policy ? this.#settle(() => policy.reject(error, reason, isFromChain)) : this.#reject(mode, reason));
   }
 
   #reject(mode: Command, reason: string): Promise<void> {
@@ -384,39 +416,47 @@ export class Delivery<T> implements Message<T> {
     return !this.lost && !stopping.aborted;
   }
 
-  async #transact(given: (Command | CommitOptions)[]): Promise<Reply[]> {
-    const { group } = this.#terms;
-    const hasOptions = given.at(-1)?.constructor?.name === 'Object';
-    const { throwOnError, ...others } = (hasOptions ? given.pop() : {}) as CommitOptions;
-    const [unknown] = Object.keys(others);
+  async #transact(given: Command[], options: CommitOptions): Promise<Reply[]> {
+    const unknown = Object.keys(options).find((name) => name !== 'throwOnError');
     if (unknown !== undefined) throw new TypeError(`unknown option '${unknown}': the only option is throwOnError`);
-    const commands = (given as Command[]).map(applicationCommand);
-    const ack = group.command('QUEUE.ACK', this.receipt).map(encode);
-    const send = (): Promise<Reply[]> => commitWith(group.cluster, commands, ack).catch((error: unknown) => {
+    const commands = given.map(applicationCommand);
+    // With EARLY, the message stays in flight until a second acknowledgement brings the handler's result.
+    return this.#executeWhenRoom(() => this.#commitOnce(commands, this.#wantsResult ? ['EARLY'] : []));
+  }
+
+  /** Executes commands with the acknowledgement, and returns their replies. */
+  async #commitOnce(commands: Argument[][], options: Argument[], onSent?: () => void): Promise<Reply[]> {
+    const { group, extender } = this.#terms;
+    const ack = group.command('QUEUE.ACK', this.receipt, ...options).map(encode);
+    const replies = await commitWith(group.cluster, commands, ack, onSent).catch((error: unknown) => {
       throw withNamingAdvice(error, group.topic, commands);
     });
-    const replies = await this.#executeWhenRoom(send);
-    const errors = failedCommands(this.id, commands, replies);
-    for (const { message } of errors) group.cluster.warn(message);
-    if (throwOnError && errors[0]) throw errors[0];
+    const acknowledgement = replies.pop();
+    const failure = failedCommand(this.id, commands, replies);
+    if (!failure && acknowledgement instanceof Error) {
+      const { message, code } = acknowledgement;
+      throw new UnknownOutcomeError(`the commands were executed without the acknowledgement: ${message}`, code);
+    }
+    if (failure || !this.#wantsResult) extender.remove(this.#extension);
+    else extender.add(this.#extension); // A refused extension may have ended the others.
+    this.#keepUntil(Infinity); // No other worker can get the message any more.
+    if (failure) throw failure;
     return replies;
   }
 
   /** Repeats a commit until the database has room. From the first refusal on, the time limit stands still. */
   async #executeWhenRoom(send: () => Promise<Reply[]>): Promise<Reply[]> {
-    let isAnnounced = false;
     let timeLeft: number | undefined;
     let uncertainty: UnknownOutcomeError | undefined;
     try {
       for (let delay = RETRY_PAUSE; ; delay = longerPause(delay)) {
         this.#checkClock();
-        if (this.#caller && !isAnnounced && !this.#overdue && !this.#stale) {
-          isAnnounced = await this.#caller.send('committing', '', { isQuiet: timeLeft !== undefined });
-        }
-        const attempt = this.#execute(send);
+        const refusal = this.#overdue && `nothing was committed: ${describe(this.#overdue.error)}`;
+        const attempt = refusal ? Promise.reject(new RefusedError(refusal, 'STALERECEIPT')) : send();
         this.#commitAttempt = attempt.catch(ignore);
-        const outcome = await attempt;
+        const outcome = await attempt.catch((error: unknown) => ({ error }));
         if (Array.isArray(outcome)) return outcome;
+        if (outcome.error instanceof CommitError) throw outcome.error;
         // After an attempt without a reply, any refusal may be the effect of that attempt.
         if (!lacksRoom(outcome.error)) throw uncertainty ?? outcome.error;
         if (outcome.error instanceof UnknownOutcomeError) uncertainty = outcome.error;
@@ -430,26 +470,5 @@ export class Delivery<T> implements Message<T> {
     } finally {
       if (timeLeft !== undefined) this.#setLimit(timeLeft);
     }
-  }
-
-  /** Returns the commands' replies, or the failure of the transaction. It throws if only the acknowledgement fails. */
-  async #execute(send: () => Promise<Reply[]>): Promise<Reply[] | { error: unknown }> {
-    this.#checkClock();
-    const loss = this.#overdue ?? this.#stale;
-    if (loss) return { error: new RefusedError(`nothing was committed: ${describe(loss.error)}`, 'STALERECEIPT') };
-    let replies: Reply[];
-    try {
-      replies = await send();
-    } catch (error) {
-      return { error };
-    }
-    const acknowledgement = replies.pop();
-    if (acknowledgement instanceof Error) {
-      const { message, code } = acknowledgement;
-      throw new UnknownOutcomeError(`the commands were executed without the acknowledgement: ${message}`, code);
-    }
-    this.#terms.extender.remove(this.#extension);
-    this.#keepUntil(Infinity); // No other worker can get the message any more.
-    return replies;
   }
 }

@@ -52,7 +52,9 @@ const CLASS_OF_CODE = new Map([
 // EXEC wraps its refusal like this.
 const ABORTED_FOR_ROOM = /EXECABORT Transaction discarded because of: OOM /;
 // No waiting can cure a refusal that says this.
-const OVERSIZED = '; the transaction is larger than that whole limit';
+const OVERSIZED = 'is larger than that whole limit';
+// Release 0.10.0 does not know these names, and a later one refuses them until the cluster version is raised.
+const NO_OUTCOMES = /^(ERR.* unknown (command|option) '|LOADING .*)(OUTCOME|QUEUE\.WAIT|QUEUE\.DESCRIBE)\b/i;
 
 /** Returns the error for the text of an error reply. */
 export function errorFromReply(text: string): SynaxisError {
@@ -79,6 +81,11 @@ export function isRefusal(error: unknown, ...codes: string[]): boolean {
 export function lacksRoom(error: unknown): boolean {
   if (!(error instanceof SynaxisError) || error.message.includes(OVERSIZED)) return false;
   return hasCode(error, 'OOM', 'FULL') || (hasCode(error, 'EXECABORT') && ABORTED_FOR_ROOM.test(describe(error)));
+}
+
+/** Returns true if the cluster is too old to keep outcomes. */
+export function lacksOutcomes(error: unknown): boolean {
+  return error instanceof SynaxisError && NO_OUTCOMES.test(error.message);
 }
 
 /** Returns a text for anything that can be thrown. */

@@ -115,6 +115,7 @@ export class Extender {
       const { receipt, visibility } = extension;
       const [reply] = await link.send([this.group.command('QUEUE.EXTEND', receipt, visibility).map(encode)]);
       if (hasCode(reply, 'STALERECEIPT', 'NOTOPIC', 'NOGROUP')) {
+        extension.isPending = false;
         this.remove(extension);
         extension.onStale(reply);
       } else if (reply instanceof Error) {

@@ -16,6 +16,15 @@ export interface FailureText {
   trace: string;
 }
 
+/** Why an attempt at a job has failed. */
+export interface JobFailure {
+  /** The name of the error's class, or '' if it is not known. */
+  type: string;
+  message: string;
+  /** The whole reason, with the error's causes and its stack trace. */
+  traceback: string;
+}
+
 /** Returns a property of an error. It is undefined if its getter throws, or if something else was thrown. */
 function property(error: unknown, name: 'stack' | 'cause' | 'name'): unknown {
   try {
@@ -91,4 +100,11 @@ export function formatFailure(error: unknown): string {
 export function parseFailure(text: string): FailureText {
   const end = text.indexOf(FRAME);
   return end < 0 ? { reason: text, trace: '' } : { reason: text.slice(0, end), trace: text.slice(end + 1) };
+}
+
+/** Reads the reason of a job's message, as Python does (docs/internals/libraries.md, "Failures"). */
+export function jobFailureOf(traceback: string): JobFailure {
+  const [first = ''] = parseFailure(traceback).reason.split(/; (?:caused by|while handling|including) /, 1);
+  const [prefix = '', name = ''] = /^([\w$.<>]+): /.exec(first) ?? [];
+  return { type: name.slice(name.lastIndexOf('.') + 1), message: first.slice(prefix.length), traceback };
 }

@@ -2,7 +2,7 @@
 import type { Cluster } from './cluster';
 import { describe, hasCode, ignore, RefusedError } from './errors';
 import { trackUpkeep, TURN_TIME } from './pacing';
-import { asFields, asNumber, asText, type Command, encode } from './protocol';
+import { type Argument, asFields, asNumber, asText, type Command, encode } from './protocol';
 import { exchange, type Link, onlyReply, request, UPKEEP } from './request';
 import { now } from './time';
 
@@ -12,18 +12,20 @@ const FALLBACK_MAX_DELIVERIES = 5;
 const INFO_TIMEOUT = 500;
 const PATIENT_INFO_TIMEOUT = 2000; // applies while the deliveries are already being extended
 const ACK_BATCH_MAX = 1000;
+const SHARED_RESULT_MAX = 16 << 10; // A larger result would hold up other acknowledgements, and renewals.
 // The Raft group of an older delivery may have failed since, so that its acknowledgement would hold up other replies.
 const PIPELINED_AGE_MAX = 1000;
-export const REASON_LENGTH_MAX = 4096;
+const REASON_LENGTH_MAX = 4096;
 const NO_ROOM_LOG_INTERVAL = 10_000;
 const TOPIC_BYTES_MAX = 1024;
 const GROUP_BYTES_MAX = 128;
 
-type Receipts = Map<string, () => void>;
-
 /** Acknowledgements that are not sent yet. */
 interface Batch {
-  receipts: Receipts;
+  /** These are the receipts, each followed by its options. */
+  arguments: Argument[];
+  /** There is one for each receipt. */
+  onSent: (() => void)[];
   dueAt: number;
   mayPipeline: boolean;
   confirmed: Promise<void>;
@@ -46,7 +48,7 @@ export class Group {
 
   /** The number of acknowledgements that sendAcknowledgements() would write to a link. */
   get readyToPipeline(): number {
-    return this.batch?.mayPipeline ? this.batch.receipts.size : 0;
+    return this.batch?.mayPipeline ? this.batch.onSent.length : 0;
   }
 
   /** A name that is too long gets LIMIT, which no waiting can cure. */
@@ -90,21 +92,24 @@ export class Group {
    * Acknowledges a delivery, in one command with the others that end in the same turn of the event loop. `onSent` is
    * called whenever that command is written to a connection.
    */
-  acknowledge(receipt: string, receivedAt: number, onSent: () => void): Promise<void> {
-    const { receipts, dueAt, confirmed } = (this.batch ??= this.beginBatch());
+  acknowledge(receipt: string, options: Argument[], receivedAt: number, onSent: () => void): Promise<void> {
+    if (options.some((argument) => argument.length > SHARED_RESULT_MAX)) {
+      return this.sendBatch({ arguments: [receipt, ...options], onSent: [onSent] }, undefined, 'exclusive');
+    }
+    const batch = (this.batch ??= this.beginBatch());
     const time = now();
-    receipts.set(receipt, onSent);
-    if (time > receivedAt + PIPELINED_AGE_MAX) this.batch.mayPipeline = false;
+    batch.arguments.push(receipt, ...options);
+    if (time > receivedAt + PIPELINED_AGE_MAX) batch.mayPipeline = false;
     // A batch is overdue if handlers are blocking this turn.
-    if (receipts.size === ACK_BATCH_MAX || time >= dueAt) this.sendAcknowledgements();
-    return confirmed;
+    if (batch.onSent.push(onSent) === ACK_BATCH_MAX || time >= batch.dueAt) this.sendAcknowledgements();
+    return batch.confirmed;
   }
 
   /** Sends the waiting acknowledgements. With a `link`, recent ones are written at once, ahead of its next command. */
   sendAcknowledgements(link?: Link): void {
     const { batch } = this;
     this.batch = undefined;
-    batch?.settle(this.sendBatch(batch.receipts, batch.mayPipeline ? link : undefined));
+    batch?.settle(this.sendBatch(batch, batch.mayPipeline ? link : undefined));
   }
 
   /** Reports a failed delivery. `mode` holds the options of QUEUE.NACK. */
@@ -143,23 +148,25 @@ export class Group {
   private beginBatch(): Batch {
     let settle: Batch['settle'] = ignore;
     const confirmed = new Promise<void>((resolve) => (settle = resolve));
-    const batch: Batch = { receipts: new Map(), dueAt: now() + TURN_TIME, mayPipeline: true, confirmed, settle };
+    const batch: Batch = { arguments: [], onSent: [], dueAt: now() + TURN_TIME, mayPipeline: true, confirmed, settle };
     this.onBatch();
     setImmediate(() => this.batch === batch && this.sendAcknowledgements());
     return batch;
   }
 
-  private async sendBatch(receipts: Receipts, borrowed: Link | undefined): Promise<void> {
-    const command = this.command('QUEUE.ACK', ...receipts.keys()).map(encode);
+  private async sendBatch(
+    batch: Pick<Batch, 'arguments' | 'onSent'>, borrowed: Link | undefined, lane = UPKEEP.lane,
+  ): Promise<void> {
+    const command = this.command('QUEUE.ACK').map(encode).concat(batch.arguments);
     const attempt = async (link: Link): Promise<number> => {
       const replies = link.send([command]);
-      for (const onSent of receipts.values()) onSent();
+      for (const onSent of batch.onSent) onSent();
       return asNumber(onlyReply(await replies));
     };
-    const sendAlone = (): Promise<number> => exchange(this.cluster, 'read', command, UPKEEP, attempt);
+    const sendAlone = (): Promise<number> => exchange(this.cluster, 'read', command, { ...UPKEEP, lane }, attempt);
     try {
-      const count = await (borrowed ? trackUpkeep(attempt(borrowed)) : sendAlone());
-      if (count < receipts.size) this.warn(new RefusedError(`${receipts.size - count} receipts were stale`));
+      const stale = batch.onSent.length - await (borrowed ? trackUpkeep(attempt(borrowed)) : sendAlone());
+      if (stale > 0) this.warn(new RefusedError(`${stale} receipts were stale`));
     } catch (error) {
       if (!borrowed || hasCode(error, 'STALERECEIPT')) throw error;
       // A worker that stops abandons its link. Stale receipts are then expected, as the first attempt may have arrived.

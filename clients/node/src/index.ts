@@ -13,7 +13,8 @@ export {
   DeniedError, LockedError, LockLostError, RefusedError, StoppedError, SynaxisError, UnavailableError,
   UnknownOutcomeError,
 } from './errors';
-export { Job, type JobState, type JobStatus, type WaitOptions } from './job';
+export type { JobFailure } from './failure';
+export { Job, type JobState, type JobStatus } from './job';
 export { Lock } from './lock';
 export { type CommitOptions, DeadLetter, type Handler, type Message, Postpone, Retry } from './message';
 export type { Bytes, Command, Reply, Value } from './protocol';
@@ -23,10 +24,10 @@ export {
   type TopicOptions,
 } from './queue';
 export type { Schedule, ScheduleInfo, ScheduleOptions } from './schedule';
-export type { Counts, MessageState, ScanState } from './state';
+export type { Counts, MessageState, Outcome, ScanState } from './state';
 export { type RunningJob, Task, type TaskCall, type TaskHook } from './task';
 export type { JobOptions, TaskDefaults, TaskOptions } from './task_options';
-export type { JobFailure } from './task_record';
 export type { TaskWorkOptions } from './task_worker';
 export { Tasks, type TasksOptions } from './tasks';
+export type { WaitOptions } from './waiting';
 export type { WorkOptions } from './worker';

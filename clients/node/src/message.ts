@@ -4,7 +4,7 @@ import type { Command, Reply } from './protocol';
 import { DAY } from './time';
 
 export interface CommitOptions {
-  /** Rejects with a CommitError if a command has failed. The message is acknowledged nevertheless. */
+  /** With false, a command that fails has its error as its reply. The message becomes a dead letter nevertheless. */
   throwOnError?: boolean;
 }
 
@@ -28,14 +28,14 @@ export interface Message<T = unknown> {
   json(): T;
   /**
    * Executes the commands and the acknowledgement in one transaction, and returns the commands' replies. It may be
-   * called once. If it rejects, except with a CommitError, the delivery has failed even if the handler returns.
+   * called once. If it rejects, the delivery has failed even if the handler returns.
    *
    * In a full database it waits until there is room. If the worker stops or the message is lost first, it rejects with
    * the server's error, and the message is returned without using up a delivery. A commit that is larger than the
    * database's whole limit fails at once.
    *
-   * As in Redis, a command that fails, for example with WRONGTYPE, undoes nothing. Its reply is the error, which is
-   * logged. The message is not delivered again, because the other commands took effect.
+   * As in Redis, a command that fails, for example with WRONGTYPE, undoes nothing. The call rejects with a
+   * CommitError, and the message becomes a dead letter, because the other commands took effect.
    * If a ceiling such as WORK_CEILING stops the transaction after a write, the message becomes a dead letter.
    * To commit with keys, a topic must be in their Raft group, as it is by default.
    */
@@ -45,7 +45,7 @@ export interface Message<T = unknown> {
 
 /**
  * The message is acknowledged when the handler's result is fulfilled, and retried if it throws or rejects. If it was
- * published by Queue.call(), the caller gets that result.
+ * published by Queue.call() or with `outcome`, the queue keeps that result.
  */
 export type Handler<T = unknown> = (message: Message<T>) => unknown;
 

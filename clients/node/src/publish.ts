@@ -1,12 +1,16 @@
 /** Publishes messages, each with an ID by which the server recognises a retry. */
 import { type Abortable, checkArray, checkOptions, duration, integer, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
-import { isTransient, SynaxisError, UnknownOutcomeError } from './errors';
+import { isTransient, RefusedError, SynaxisError, UnknownOutcomeError } from './errors';
 import { fenceOption, type Lock } from './lock';
-import { type Argument, asList, asText, checked, type Command, encode, option, randomId, type Value } from './protocol';
+import {
+  type Argument, asList, asText, checked, type Command, encode, field, option, randomId, type Reply, type Value,
+} from './protocol';
 import { exchange, type Link, request } from './request';
+import { DAY } from './time';
 
 export const PRIORITY_MAX = 3;
+export const OUTCOME_MAX = 365 * DAY;
 export const PAYLOAD_BYTES_MAX = 1 << 20;
 const BATCH_PAYLOADS_MAX = 1000;
 const BATCH_ID_BYTES_MAX = 100;
@@ -27,20 +31,49 @@ export interface PublishOptions extends Abortable {
   headers?: Readonly<Record<string, string>>;
   /** The message is refused with LockLostError if this lock is lost. */
   fence?: Lock;
+  /** The queue keeps how the message has ended, and its result, for this long. */
+  outcome?: number;
+  /** The consumer group whose end counts for `outcome` and `batch`. By default, it is the first that finishes. */
+  group?: string;
+  /** While a message with this value awaits its first delivery, the call returns that one's ID, or fails with `nx`. */
+  unique?: string;
+  /** The message is a member of this batch. */
+  batch?: string;
+  /** Opens a batch, and holds the message back until that many members have ended. Publish it before them. */
+  after?: { batch: string; count: number };
+}
+
+/** Returns the arguments for the options that concern a message's end. */
+function outcomeArguments({ outcome, group, unique, batch, after }: PublishOptions): Command {
+  return [
+    ...(outcome === undefined ? [] : ['OUTCOME', duration('outcome', outcome, 1, OUTCOME_MAX)]),
+    ...option('GROUP', group), ...option('UNIQUE', unique), ...option('BATCH', batch),
+    ...(after ? ['AFTER', nonEmpty('after.batch', after.batch), integer('after.count', after.count)] : []),
+  ];
+}
+
+/** Returns the ID in the reply to QUEUE.PUBLISH. */
+function idOf(reply: Reply, { unique, nx }: PublishOptions): string {
+  if (unique === undefined) return asText(reply);
+  const id = asText(field(reply, 'id'));
+  if (!nx || field(reply, 'stored') === 1) return id;
+  throw new RefusedError(`DUPLICATE the message ${id} is waiting as '${unique}'`, 'DUPLICATE');
 }
 
 /** Returns the ID, and the arguments for the other options. */
 function parseOptions(options: PublishOptions): { id: string; rest: Command } {
-  checkOptions(options, 'key', 'id', 'nx', 'priority', 'delay', 'headers', 'fence');
-  if (options.nx && options.id === undefined) throw new TypeError('nx needs id');
+  checkOptions(options, 'key', 'id', 'nx', 'priority', 'delay', 'headers', 'fence', 'outcome', 'group', 'unique',
+    'batch', 'after');
+  if (options.nx && !(options.id ?? options.unique)) throw new TypeError('nx needs id or unique');
   const { id = randomId(), priority = 0, delay = 0, headers = {} } = options;
   const rest = [
-    ...(options.nx ? ['NX', 'NONCE', randomId()] : []), // The nonce identifies this call's own retries.
+    ...(options.nx && options.id ? ['NX', 'NONCE', randomId()] : []), // The nonce identifies this call's own retries.
     ...option('KEY', options.key),
     ...option('PRIORITY', integer('priority', priority, 0, PRIORITY_MAX) || undefined),
     ...option('DELAY', duration('delay', delay) || undefined),
     ...Object.entries(headers).flatMap((header) => ['HEADER', ...header]),
     ...fenceOption(options.fence),
+    ...outcomeArguments(options),
   ];
   return { id: nonEmpty('id', id), rest };
 }
@@ -50,7 +83,7 @@ export async function publish(
 ): Promise<string> {
   const { id, rest } = parseOptions(options);
   const command = ['QUEUE.PUBLISH', topic, payload, 'ID', id, ...rest];
-  return asText(await request(cluster, 'idempotent', command, { signal: options.signal }));
+  return idOf(await request(cluster, 'idempotent', command, { signal: options.signal }), options);
 }
 
 /** Returns a publish for a transaction. It needs no ID of its own, because a receipt keeps it from being repeated. */

@@ -1,6 +1,6 @@
 /** The operations on one topic. */
 import { type Abortable, checkArray, checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
-import type { CallOptions, Calls } from './call';
+import { call, type CallOptions, readEnd, resultOf } from './call';
 import type { Cluster } from './cluster';
 import { hasCode, RefusedError, SynaxisError, UnknownOutcomeError } from './errors';
 import { type FailureText, parseFailure } from './failure';
@@ -11,10 +11,10 @@ import {
 } from './protocol';
 import { publish, publishBatch, type PublishOptions } from './publish';
 import { type Kind, request } from './request';
-import { withoutReplyHeader } from './result';
 import { type Schedule, type ScheduleInfo, type ScheduleOptions, ScheduleStore } from './schedule';
-import { asCounts, asMessageState, type Counts, type MessageState, type ScanState } from './state';
+import { asCounts, asMessageState, type Counts, type MessageState, type ScanState, topicOf } from './state';
 import { keepAlive } from './time';
+import type { WaitOptions } from './waiting';
 import { Worker, type WorkOptions } from './worker';
 
 const COUNT_MAX = 10_000;
@@ -99,14 +99,12 @@ function alterableArguments(options: AlterOptions): Command {
 export class Queue {
   readonly topic: string;
   readonly #cluster: Cluster;
-  readonly #calls: Calls;
   readonly #group: string;
 
   /** @internal */
-  constructor(cluster: Cluster, topic: string, calls: Calls, group = DEFAULT_GROUP) {
+  constructor(cluster: Cluster, topic: string, group = DEFAULT_GROUP) {
     this.topic = topic;
     this.#cluster = cluster;
-    this.#calls = calls;
     this.#group = group;
   }
 
@@ -115,7 +113,7 @@ export class Queue {
    * @internal
    */
   withGroup(group: string): Queue {
-    return new Queue(this.#cluster, this.topic, this.#calls, group);
+    return new Queue(this.#cluster, this.topic, group);
   }
 
   /** Creates the topic. If it exists with other options, the call needs `update`, or is refused with TOPICEXISTS. */
@@ -200,18 +198,18 @@ export class Queue {
   async state(id: string, options: GroupOptions = {}): Promise<MessageState> {
     checkOptions(options, 'group');
     const command = [...this.#inGroup('QUEUE.STATE', options), 'ID', nonEmpty('id', id)];
-    return asMessageState(asList(await this.#send('read', command, options))[0]);
+    return asMessageState(asFields(asList(await this.#send('read', command, options))[0]));
   }
 
-  /** Yields the messages in a state. One that keeps its state meanwhile appears exactly once. */
-  async *scan(state: ScanState, options: GroupOptions = {}): AsyncGenerator<MessageState, void, undefined> {
+  /** Yields the messages in a state, or with an outcome. One that keeps its state meanwhile appears exactly once. */
+  async *scan(state: ScanState | 'ended', options: GroupOptions = {}): AsyncGenerator<MessageState, void, undefined> {
     checkOptions(options, 'group');
     const selection = ['STATE', nonEmpty('state', state), 'COUNT', SCAN_COUNT];
     let cursor = '0';
     do {
       const command = [...this.#inGroup('QUEUE.SCAN', options), 'CURSOR', cursor, ...selection];
       const page = asFields(await this.#send('read', command, options));
-      yield* asList(page.messages).map(asMessageState);
+      yield* asList(page.messages).map(asFields).map(asMessageState);
       cursor = asText(page.cursor);
     } while (cursor !== '0');
   }
@@ -221,7 +219,13 @@ export class Queue {
    * not checked. It rejects with a JobError if there will be no result. Neither a timeout nor `signal` cancels the job.
    */
   call<R = unknown>(payload: Value, options: CallOptions = {}): Promise<R> {
-    return this.#calls.call(this.topic, payload, this.#withDefaultGroup(options)) as Promise<R>;
+    return call(this.#cluster, this.topic, payload, this.#withDefaultGroup(options)) as Promise<R>;
+  }
+
+  /** Waits for a message that was published with `outcome`, and returns its result as call() does. */
+  async result<R = unknown>(id: string, options: WaitOptions = {}): Promise<R> {
+    if (topicOf(id) !== this.topic) throw new TypeError(`'${id}' is not a message of the topic '${this.topic}'`);
+    return readEnd(this.#cluster, this.topic, id, options, resultOf) as Promise<R>;
   }
 
   /** Publishes a message, and returns its ID once it is durable. Retries never add a second message. */
@@ -267,7 +271,7 @@ export class Queue {
       payload: asBytes(fields.payload),
       ...parseFailure(fields.reason ? asText(fields.reason) : ''),
       deliveries: asNumber(fields.deliveries),
-      headers: fields.headers ? withoutReplyHeader(asHeaders(fields.headers)) : {},
+      headers: fields.headers ? asHeaders(fields.headers) : {},
       cursor: fields.cursor ? asText(fields.cursor) : '',
     }));
   }

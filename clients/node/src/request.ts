@@ -2,8 +2,8 @@
 import type { Cluster } from './cluster';
 import type { Connection } from './connection';
 import {
-  DeniedError, DescriptorError, hasCode, isTransient, LinkError, StoppedError, SynaxisError, TlsError, UnavailableError,
-  UnknownOutcomeError,
+  DeniedError, DescriptorError, hasCode, isTransient, lacksOutcomes, LinkError, RefusedError, StoppedError,
+  SynaxisError, TlsError, UnavailableError, UnknownOutcomeError,
 } from './errors';
 import type { Lane, Node } from './node';
 import { expectReply, trackUpkeep, turnToResume } from './pacing';
@@ -12,6 +12,8 @@ import { at, keepAlive, now, pause, RETRY_PAUSE, type Signals, watch } from './t
 
 // A node that has received a large command may be too busy with it to answer a health check.
 const PROCESSED_BYTES_PER_MS = 32 << 10;
+const RAISE_TIME = 10_000; // A cluster that was started just now raises its version within this time.
+const UPGRADE_ADVICE = 'ERR tasks and call() need cluster version 13: upgrade the cluster. The server said: ';
 
 /**
  * What is done with a request whose reply is lost.
@@ -219,11 +221,13 @@ class Attempts {
   }
 
   private mayRetry(error: SynaxisError): boolean {
+    if (lacksOutcomes(error) && now() >= this.began + RAISE_TIME) return false;
     return isTransient(error) && !(this.maybeExecuted && this.kind === 'once') && now() < this.deadline;
   }
 
   /** Returns the error for the caller, given that of the last attempt. */
   private outcome(error: SynaxisError): SynaxisError {
+    if (lacksOutcomes(error)) return new RefusedError(UPGRADE_ADVICE + error.message, 'ERR');
     // The refusal of a retry does not show that an earlier attempt had no effect.
     if (this.maybeExecuted && this.kind !== 'read') {
       return new UnknownOutcomeError(`the request may or may not have been executed: ${error.message}`, error.code);

@@ -1,27 +1,15 @@
-/** The worker's side of Queue.call(). docs/internals/libraries.md describes the format, which Python shares. */
+/** Turns a handler's result into options of QUEUE.ACK. docs/internals/libraries.md describes the format. */
 import { Blob } from 'node:buffer';
 import { types } from 'node:util';
 
-import { describe, isTransient } from './errors';
-import type { Group } from './group';
-import { type Argument, asList, checked, encode, isBytes } from './protocol';
-import { exchange, transact } from './request';
+import { describe } from './errors';
+import { type Argument, encode, isBytes } from './protocol';
 
-export const REPLY_HEADER = 'synaxis-reply';
-const ADDRESS = /^([0-9a-f]{32}):([0-9a-f]{16}):(.+)$/s;
-const RESULT_TTL = 300_000;
 const RESULT_BYTES_MAX = 1 << 20;
 
-type Kind = 'bytes' | 'json' | 'invalid' | 'error' | 'committing' | 'nacked';
-
-/** Returns the name of the stream in which one client receives its results for a topic. */
-export const inboxKey = (topic: string, inbox: string): string => `${topic}:results:${inbox}`;
-
-/** Returns the headers that the application has set. */
-export function withoutReplyHeader(headers: Record<string, string>): Record<string, string> {
-  if (!(REPLY_HEADER in headers)) return headers;
-  return Object.fromEntries(Object.entries(headers).filter(([name]) => name !== REPLY_HEADER));
-}
+/** Returns the options of QUEUE.ACK that store a result which is not plain bytes. */
+export const typedResult = (type: 'json' | 'invalid' | 'error', text: string): Argument[] =>
+  ['RESULT', text, 'TYPE', type];
 
 /** Returns true if JSON would drop an object's contents, because they are not in its own properties. */
 function isEmptiedByJson(value: object): boolean {
@@ -51,60 +39,24 @@ function checkSize(bytes: number): void {
 }
 
 /** Returns the JSON text of a handler's result, or throws if it has none or is too large. */
-export function resultAsJson(result: unknown): string {
-  const text = JSON.stringify(result ?? null, refuseEmptied) as string | undefined;
+export function resultAsJson(result: unknown, replacer?: typeof refuseEmptied): string {
+  const text = JSON.stringify(result ?? null, replacer) as string | undefined;
   if (text === undefined) throw new TypeError(`this ${typeof result} has no JSON form`);
   checkSize(Buffer.byteLength(text));
   return text;
 }
 
-async function encodeResult(result: unknown): Promise<[Kind, Argument]> {
+/** Returns the options of QUEUE.ACK that store a handler's result, or the reason why that is impossible. */
+export async function resultOptions(result: unknown): Promise<Argument[]> {
   try {
     if (result instanceof Blob) {
       checkSize(result.size);
-      return ['bytes', encode(await result.arrayBuffer())];
+      return ['RESULT', encode(await result.arrayBuffer())];
     }
-    if (!isBytes(result)) return ['json', resultAsJson(result)];
+    if (!isBytes(result)) return typedResult('json', resultAsJson(result, refuseEmptied));
     checkSize(result.byteLength);
-    return ['bytes', encode(result)];
+    return ['RESULT', encode(result)];
   } catch (error) {
-    return ['invalid', describe(error)];
-  }
-}
-
-/** The producer that waits for the result of a message. */
-export class Caller {
-  private constructor(private readonly group: Group, private readonly key: string, private readonly call: string) {}
-
-  /** Returns the caller, if one waits for this consumer group. The header chooses only the digits that end the key. */
-  static from(headers: Record<string, string>, group: Group): Caller | undefined {
-    const [, inbox, call, name] = ADDRESS.exec(headers[REPLY_HEADER] ?? '') ?? [];
-    return inbox && call && name === group.name ? new Caller(group, inboxKey(group.topic, inbox), call) : undefined;
-  }
-
-  async sendResult(result: unknown): Promise<void> {
-    await this.send(...await encodeResult(result));
-  }
-
-  /**
-   * Stores an entry, and returns false if that is refused. It rejects only during an outage, because a producer must
-   * not be able to stop a worker.
-   */
-  async send(kind: Kind, value: Argument = '', { isQuiet = false } = {}): Promise<boolean> {
-    const { key, call, group: { cluster } } = this;
-    const commands = [
-      ['XADD', key, '*', 'call', call, 'kind', kind, 'value', value],
-      ['PEXPIRE', key, String(RESULT_TTL)],
-    ];
-    const options = { lane: 'exclusive', outlivesClient: true } as const;
-    try {
-      await exchange(cluster, 'read', [], options, async (link) =>
-        asList(await transact(link, commands)).map(checked));
-      return true;
-    } catch (error) {
-      if (isTransient(error)) throw error;
-      if (!isQuiet) cluster.warn(`the result of a call cannot be stored in '${key}': ${describe(error)}`);
-      return false;
-    }
+    return typedResult('invalid', describe(error));
   }
 }

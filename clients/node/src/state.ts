@@ -1,20 +1,29 @@
 /** The states of single messages, and the counts of a consumer group. */
+import { nonEmpty } from './arguments';
 import { type FailureText, parseFailure } from './failure';
-import { asFields, asNumber, asText, type Reply } from './protocol';
+import { asFields, asNumber, asText, type Fields, type Reply } from './protocol';
 
-/** The states that Queue.scan() can list. A `blocked` message waits for another of its key in an ordered topic. */
-export type ScanState = 'delayed' | 'blocked' | 'in_flight' | 'retrying' | 'dead';
+/**
+ * The states that Queue.scan() can list. A `blocked` message waits for another of its key in an ordered topic, and a
+ * `waiting` one for the members of its batch.
+ */
+export type ScanState = 'delayed' | 'blocked' | 'waiting' | 'in_flight' | 'retrying' | 'dead';
+
+/** How a message has ended that was published with `outcome`. */
+export type Outcome = 'succeeded' | 'cancelled' | 'purged' | 'skipped' | 'expired' | 'discarded';
 
 /** What has become of a message in one consumer group. The reason and trace are those of its last failure. */
 export interface MessageState extends FailureText {
   id: string;
-  /** `finished` includes cancelled and expired messages, and `unknown` means that the ID was never published. */
-  state: ScanState | 'ready' | 'finished' | 'unknown';
+  /** A message without an outcome is `finished`, however it has ended. `unknown` means that there is no such ID. */
+  state: ScanState | Outcome | 'ready' | 'finished' | 'outcome_expired' | 'unknown';
   deliveries: number;
   /** The consumer that has the message in flight. */
   consumer: string | null;
   /** The time until the message is due, or until its delivery expires. */
   remaining: number | null;
+  /** The time of the outcome. */
+  ended: Date | null;
 }
 
 /** The numbers of a consumer group's messages, and its limits, of which 0 means none. */
@@ -38,15 +47,22 @@ export interface Counts {
   limited: boolean;
 }
 
-/** Converts an element of the reply to QUEUE.STATE or QUEUE.SCAN. */
-export function asMessageState(reply?: Reply): MessageState {
-  const fields = asFields(reply);
+/** Returns the topic that a message's ID names. */
+export function topicOf(id: string): string {
+  const topic = /^(.+)(:(0|[1-9]\d*)){2}$/s.exec(nonEmpty('an ID', id))?.[1];
+  if (!topic) throw new TypeError(`'${id}' is not the ID of a job, which has the form queue:partition:offset`);
+  return topic;
+}
+
+/** Converts a message in the reply to QUEUE.STATE, QUEUE.SCAN, QUEUE.DESCRIBE or QUEUE.WAIT. */
+export function asMessageState(fields: Fields): MessageState {
   return {
     id: asText(fields.id),
     state: asText(fields.state) as MessageState['state'],
     deliveries: asNumber(fields.deliveries),
     consumer: fields.consumer ? asText(fields.consumer) : null,
     remaining: fields.remaining_ms === null ? null : asNumber(fields.remaining_ms),
+    ended: fields.ended ? new Date(asNumber(fields.ended)) : null,
     ...parseFailure(fields.reason ? asText(fields.reason) : ''),
   };
 }

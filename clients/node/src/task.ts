@@ -2,8 +2,7 @@
 import { createHash } from 'node:crypto';
 
 import { nonEmpty } from './arguments';
-import { JobError } from './call';
-import { SynaxisError, ignore } from './errors';
+import { ignore } from './errors';
 import type { Job } from './job';
 import { type Argument, encode } from './protocol';
 import { publishCommand, type PublishOptions } from './publish';
@@ -11,6 +10,7 @@ import type { Queue } from './queue';
 import { definitionOf, type ScheduleOptions } from './schedule';
 import {
   checkHeaders, checkedOptions, DEFAULT_NAMES, headersOf, type JobOptions, payloadOf, SCHEDULE_NAMES, type Settings,
+  TASK_GROUP,
 } from './task_options';
 
 /** One attempt at a job. It is `this` in a task's function, and hooks receive it. */
@@ -66,7 +66,7 @@ export interface Application {
   readonly enqueueHooks: TaskHook<TaskCall>[];
   readonly runHooks: TaskHook<RunningJob>[];
   queue(name: string): Promise<Queue>;
-  job<R>(id: string): Job<R>;
+  enqueued<R>(id: string): Job<R>;
 }
 
 /**
@@ -84,16 +84,6 @@ export function around<C, T>(hooks: readonly TaskHook<C>[], context: C, action: 
   };
   return new Promise((resolve) => resolve(hook(context, next))).then(() =>
     inner ?? Promise.reject(new TypeError('a hook has returned without calling next()')));
-}
-
-async function isCancelled(job: Job): Promise<boolean> {
-  try {
-    return (await job.status()).state === 'cancelled';
-  } catch (error) {
-    // The publish has succeeded, even if the user may not read the job or an outage has begun.
-    if (error instanceof SynaxisError) return false;
-    throw error;
-  }
 }
 
 /** A named function that workers run. `A` is the type of its arguments, and `R` that of its result. */
@@ -119,13 +109,9 @@ export class Task<in A extends unknown[] = never, out R = unknown> {
   async enqueue(...args: A): Promise<Job<R>> {
     const payload = payloadOf(this.name, args);
     const call = this.#callOf(args);
-    const { id, nx } = this.#settings;
     return around(this.#app.enqueueHooks, call, async () => {
       call.id = await (await this.#app.queue(call.queue)).publish(payload, this.#publishOptions(call));
-      const job = this.#app.job<R>(call.id);
-      if (id === undefined || nx || !(await isCancelled(job))) return job;
-      const reason = `it was cancelled, but keeps the id '${id}' for two minutes. Nothing was enqueued: use another id`;
-      throw new JobError('CANCELLED', job.id, { reason, trace: '' });
+      return this.#app.enqueued<R>(call.id);
     });
   }
 
@@ -159,11 +145,12 @@ export class Task<in A extends unknown[] = never, out R = unknown> {
   }
 
   #publishOptions({ headers }: TaskCall): PublishOptions {
-    const { id, nx, priority, delay, at } = this.#settings;
+    const { id, nx, priority, delay, at, resultTtl } = this.#settings;
     checkHeaders(headers);
     const timing = checkedOptions({ delay: at ? at.getTime() - Date.now() : delay }, 'delay');
     // No other task shares this ID, and it fits the server's limit. Python computes the same.
     const scoped = id && createHash('sha256').update(`${this.name}\0${id}`).digest('hex');
-    return { id: scoped, nx, priority, headers, ...timing };
+    const asked = resultTtl > 0 && { outcome: resultTtl, group: TASK_GROUP };
+    return { id: scoped, nx, priority, headers, ...timing, ...asked };
   }
 }

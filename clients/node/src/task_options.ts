@@ -6,6 +6,7 @@ import { resultAsJson } from './result';
 import type { ScheduleOptions } from './schedule';
 import { DAY } from './time';
 
+export const TASK_GROUP = 'tasks';
 export const TASK_HEADER = 'task';
 const OPTIONS_HEADER = 'task-options';
 const HEADERS_MAX = 64;
@@ -21,7 +22,7 @@ export interface RunOptions {
   backoffMax?: number;
   /** After this time, an attempt fails with a TimeoutError, and its signal is aborted. */
   timeLimit?: number;
-  /** How long the outcome is kept: one day by default. With 0, none is kept, which is fastest. */
+  /** How long the outcome is kept: one day by default. With 0, none is kept. */
   resultTtl?: number;
 }
 
@@ -46,7 +47,7 @@ export interface TaskOptions extends TaskDefaults, Recurrence {
 export interface JobOptions extends TaskDefaults, Recurrence {
   /** The job does not run before this time, by this machine's clock. It replaces `delay`. */
   at?: Date;
-  /** Enqueueing this task with the same ID within two minutes returns the first job, or fails if it was cancelled. */
+  /** Enqueueing this task with the same ID within two minutes returns the first job, unless it was cancelled. */
   id?: string;
   /** Any repeat of `id` fails with the code DUPLICATE instead. */
   nx?: boolean;

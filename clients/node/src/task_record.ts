@@ -1,60 +1,37 @@
-/** The keys in which jobs keep their outcomes. Python shares the format (docs/internals/libraries.md). */
+/** Reads the keys in which release 0.10.0 stored the outcomes of jobs (docs/internals/libraries.md). */
+import type { Cluster } from './cluster';
 import { hashTag } from './commit';
-import type { Argument } from './protocol';
+import { hasCode } from './errors';
+import type { JobStatus } from './job';
+import { asList, asText } from './protocol';
+import { request } from './request';
 
-export const TASK_GROUP = 'tasks';
-const FINISHED_MAX = 100;
-
-/** Why an attempt has failed. */
-export interface JobFailure {
-  /** The name of the error's class, or '' if it is not known. */
-  type: string;
-  message: string;
-  traceback: string;
-}
-
-/** The JSON form of a record. Its times are in milliseconds since 1970. */
-export interface JobRecord {
-  task: string;
-  state: 'running' | 'succeeded' | 'failed';
-  attempts: number;
+interface JobRecord extends Pick<JobStatus, 'task' | 'state' | 'attempts' | 'progress' | 'result'> {
   enqueued_at?: number;
   started_at?: number;
   finished_at?: number;
-  progress?: unknown;
-  result?: unknown;
-  error?: JobFailure;
 }
 
-/** A record that is ready to be written. */
-export interface StoredRecord {
-  id: string;
-  text: string;
-  ttl: number;
-}
+export const dateOf = (time: unknown): Date | undefined => (typeof time === 'number' ? new Date(time) : undefined);
 
-export const prefixOf = (topic: string): string => `${hashTag(topic) ? topic : `{${topic}}`}:task:`;
-
-export const recordKey = (topic: string, id: string): string => prefixOf(topic) + id.slice(topic.length + 1);
-
-export const setRecord = (topic: string, { id, text, ttl }: StoredRecord): Argument[] =>
-  ['SET', recordKey(topic, id), text, 'PX', String(ttl)];
-
-/** One command for many records costs the worker and the servers much less than a SET for each. */
-function setRecords(topic: string, records: StoredRecord[], ttl: number): Argument[] {
-  const pairs = records.flatMap(({ id, text }) => [recordKey(topic, id), text]);
-  return ['MSETEX', String(records.length), ...pairs, 'PX', String(ttl)];
-}
-
-/** Returns the commands that store the records of finished jobs, and list them for at least `listTtl`. */
-export function recordCommands(topic: string, records: StoredRecord[], listTtl: number): Argument[][] {
-  if (records.length === 0) return [];
-  const list = `${prefixOf(topic)}finished`;
-  const ttls = [...new Set(records.map(({ ttl }) => ttl))];
-  return [
-    ...ttls.map((ttl) => setRecords(topic, records.filter((record) => record.ttl === ttl), ttl)),
-    ['LPUSH', list, ...records.slice(-FINISHED_MAX).map(({ id }) => id)],
-    ['LTRIM', list, '0', String(FINISHED_MAX - 1)],
-    ['PEXPIRE', list, String(Math.max(listTtl, ...ttls))],
-  ];
+/** Completes the status of a job for which the queue has no result. */
+export async function withRecord(
+  cluster: Cluster, topic: string, status: JobStatus, signal: AbortSignal | undefined,
+): Promise<JobStatus> {
+  const key = `${hashTag(topic) ? topic : `{${topic}}`}:task:${status.id.slice(topic.length + 1)}`;
+  const command = ['MGET', key, `${key}:cancel`];
+  const [text, cancelled] = await request(cluster, 'read', command, { signal }).then(asList, (error: unknown) => {
+    if (hasCode(error, 'NOPERM')) return [];
+    throw error;
+  });
+  const record = text ? JSON.parse(asText(text)) as JobRecord : undefined;
+  // A deleted topic may have left a record under the same ID.
+  if (record?.state !== 'succeeded' || (status.enqueuedAt && status.enqueuedAt.getTime() !== record.enqueued_at)) {
+    return cancelled && status.state === 'unknown' ? { ...status, state: 'cancelled' } : status;
+  }
+  const { task, state, attempts, progress, result } = record;
+  return {
+    ...status, task, state, attempts, progress, result, enqueuedAt: dateOf(record.enqueued_at),
+    startedAt: dateOf(record.started_at), finishedAt: dateOf(record.finished_at),
+  };
 }

@@ -1,32 +1,25 @@
-/** One attempt at a job: it calls the task, and decides what the outcome commits. */
-import { commitWith } from './commit';
-import type { Commit, Delivery, Policy } from './delivery';
-import { DeniedError, describe, hasCode, ignore, isTransient, lacksRoom, RefusedError, SynaxisError } from './errors';
-import { parseFailure } from './failure';
-import { type Group, REASON_LENGTH_MAX } from './group';
+/** One attempt at a job: it calls the task, and decides how the message is acknowledged or rejected. */
+import type { Delivery, Policy, Success } from './delivery';
+import { describe, hasCode, ignore, isTransient, lacksRoom } from './errors';
+import type { Group } from './group';
 import { DeadLetter, Retry } from './message';
-import { type Argument, asText, type Command, encode, type Reply } from './protocol';
+import type { Argument } from './protocol';
 import { request } from './request';
+import { typedResult } from './result';
 import { around, type Application, type Definition, type RunningJob, Task } from './task';
-import type { Committer } from './task_commit';
 import { argumentsOf, outcomeAsJson, type Settings, TASK_HEADER, withHeaders } from './task_options';
-import {
-  type JobFailure, type JobRecord, prefixOf, recordCommands, recordKey, setRecord, type StoredRecord,
-} from './task_record';
-import { DAY } from './time';
 
 const CRASH_ATTEMPTS = 5; // A job that loses its worker gets at least this many attempts, whatever its retries.
-const DEPLOYMENT_TIME = 900_000; // how long a job waits for a worker that knows its task
 const DEPLOYMENT_PAUSE_MIN = 1000;
 const DEPLOYMENT_PAUSE_MAX = 60_000;
 
 const deadLetter = (what: string, error: unknown): DeadLetter => new DeadLetter(`${what}: ${describe(error)}`);
 
-function failureOf(error: unknown, reason: string): JobFailure {
-  const { reason: text, trace } = parseFailure(reason);
-  if (!(error instanceof Error)) return { type: '', message: text, traceback: trace };
-  const message = text.startsWith(`${error.name}: `) ? text.slice(`${error.name}: `.length) : text;
-  return { type: error.name === 'Error' ? error.constructor.name : error.name, message, traceback: trace };
+/** Makes a reason begin with the class of its error, which Job.status() reports. */
+function withType(error: unknown, reason: string): string {
+  if (error instanceof DeadLetter || error instanceof Retry) return `${error.name}: ${reason}`;
+  if (!(error instanceof Error) || !reason.startsWith('Error: ')) return reason;
+  return (error.constructor.name || 'Error') + reason.slice('Error'.length);
 }
 
 export class Run implements RunningJob, Policy {
@@ -35,28 +28,20 @@ export class Run implements RunningJob, Policy {
   readonly #app: Application;
   readonly #delivery: Delivery<unknown>;
   readonly #group: Group;
-  readonly #committer: Committer;
   readonly #definition: Definition | undefined;
   readonly #settings: Settings;
-  readonly #startedAt = Date.now();
   readonly #defect: DeadLetter | undefined;
   readonly #chaining: Promise<Argument[]>[] = [];
-  #chained: Argument[][] = [];
-  #record: StoredRecord | undefined;
   /** This is the latest progress as JSON. */
-  #progress: string | undefined;
+  #progress = '';
   #lastReport: Promise<void> | undefined;
   #nextReport: Promise<void> | undefined;
-  #refusal: unknown;
-  /** This is set if the job waits for a deployment. */
-  #postponement: number | undefined;
   #hasEnded = false;
 
-  constructor(app: Application, delivery: Delivery<unknown>, group: Group, committer: Committer) {
+  constructor(app: Application, delivery: Delivery<unknown>, group: Group) {
     this.#app = app;
     this.#delivery = delivery;
     this.#group = group;
-    this.#committer = committer;
     this.task = delivery.headers[TASK_HEADER] ?? '';
     this.#definition = app.definitions.get(this.task);
     this.#settings = this.#definition?.settings ?? { ...app.defaults, retries: Infinity };
@@ -76,10 +61,12 @@ export class Run implements RunningJob, Policy {
   get lost(): boolean { return this.#delivery.lost; }
   get signal(): AbortSignal { return this.#delivery.signal; }
   get timeLimit(): number { return this.#settings.timeLimit; }
+  get unsent(): Promise<void> | undefined { return this.#nextReport ?? this.#lastReport; }
   get maxDeliveries(): number { return Math.max(this.#settings.retries + 1, CRASH_ATTEMPTS); }
 
   progress(value: unknown): Promise<void> {
     this.#progress = outcomeAsJson('progress', value);
+    if (this.#hasEnded) return Promise.resolve();
     // Reports are sent one at a time, so that the latest wins. Those that pile up meanwhile become one.
     return (this.#nextReport ??= Promise.resolve(this.#lastReport).then(() => {
       this.#nextReport = undefined;
@@ -95,10 +82,10 @@ export class Run implements RunningJob, Policy {
     this.#chaining.push(command);
   }
 
-  async handle(): Promise<void> {
+  async handle(): Promise<Success> {
     if (this.#defect) throw this.#defect;
     const definition = this.#definition;
-    if (!definition) throw await this.#refuseUnknownTask();
+    if (!definition) throw new Error(`this worker has no task named '${this.task}': import its module`);
     if (this.attempt > this.maxDeliveries) {
       throw new DeadLetter(`the job has lost its worker in the last of its ${this.maxDeliveries} attempts`);
     }
@@ -108,54 +95,30 @@ export class Run implements RunningJob, Policy {
     } finally {
       this.#hasEnded = true;
     }
-    if (this.#chaining.length > 0) this.#chained = await Promise.all(this.#chaining);
+    const commands = this.#chaining.length > 0 ? await Promise.all(this.#chaining) : undefined;
+    const { resultTtl } = this.#settings;
+    if (resultTtl === 0) return { commands, options: [] };
     try {
-      if (this.#settings.resultTtl > 0) this.#record = this.#recordOf('succeeded', outcomeAsJson('result', result));
+      // A schedule asks for no outcome, and a producer may not know the task's own resultTtl.
+      const options = typedResult('json', outcomeAsJson('result', result));
+      options.push('OUTCOME', String(resultTtl));
+      return { commands, options };
     } catch (error) {
       throw deadLetter(`the result of the task '${this.task}' cannot be stored`, error);
     }
   }
 
-  succeed(): Commit | undefined {
-    const outcome = { record: this.#record, chained: this.#chained };
-    if (!outcome.record && outcome.chained.length === 0) return undefined;
-    return (receipt, onSent) => this.#committer.commit(outcome, receipt, onSent).catch((error: unknown) => {
-      throw (this.#refusal = this.#withAdvice(error));
-    });
-  }
-
-  async reject(error: unknown, fullReason: string): Promise<void> {
+  async reject(error: unknown, reason: string, isFinal: boolean): Promise<void> {
     this.#hasEnded = true;
-    const group = this.#group;
-    const { receipt } = this.#delivery;
-    const reason = fullReason.slice(0, REASON_LENGTH_MAX);
-    if (this.#postponement) return group.reject(receipt, ['SILENT', 'DELAY', this.#postponement], reason);
-    const isRefused = error instanceof SynaxisError && error === this.#refusal;
-    // No job of the queue could store its record, so the worker stops instead of failing one after another.
-    if (isRefused && this.#chained.length === 0) throw error;
-    const delay = isRefused ? undefined : this.#retryDelay(error);
-    if (delay !== undefined) return group.reject(receipt, ['FAIL', 'DELAY', delay], reason);
-    if (this.#settings.resultTtl === 0) return group.reject(receipt, ['FATAL'], reason);
-    const record = this.#recordOf('failed', undefined, failureOf(error, reason));
-    const nack = group.command('QUEUE.NACK', receipt, 'FATAL', 'REASON', reason);
-    await this.#commit(recordCommands(group.topic, [record], this.#app.defaults.resultTtl), nack);
-  }
-
-  /** Postpones the job until DEPLOYMENT_TIME after its first refusal, which neither a delay nor a backlog shortens. */
-  async #refuseUnknownTask(): Promise<Error> {
-    const key = `${recordKey(this.queue, this.id)}:unknown:${this.attempt}`;
-    // An outage or a full database must not cost an attempt either.
-    const send = (...command: Command): Promise<Reply> =>
-      request(this.#group.cluster, 'idempotent', command, {}).catch(() => null);
-    const since = await send('SET', key, Date.now(), 'NX', 'GET', 'PX', DAY);
-    const waited = since ? Date.now() - Number(asText(since)) : 0;
-    const reason = `this worker has no task named '${this.task}': import its module`;
-    if (waited < DEPLOYMENT_TIME) {
-      this.#postponement = Math.min(Math.max(waited, DEPLOYMENT_PAUSE_MIN), DEPLOYMENT_PAUSE_MAX);
-      return new Error(reason);
+    const { receipt, publishedAt } = this.#delivery;
+    if (!this.#definition && !this.#defect) {
+      // Another worker or a later deployment may have the task, so the job waits without using up an attempt.
+      const delay = Math.min(Math.max(Date.now() - publishedAt, DEPLOYMENT_PAUSE_MIN), DEPLOYMENT_PAUSE_MAX);
+      return this.#group.reject(receipt, ['SILENT', 'DELAY', delay], reason);
     }
-    await send('DEL', key); // After a redrive, the job waits again.
-    return new DeadLetter(reason);
+    const delay = isFinal ? undefined : this.#retryDelay(error);
+    const mode = delay === undefined ? ['FATAL'] : ['FAIL', 'DELAY', delay];
+    await this.#group.reject(receipt, mode, withType(error, reason));
   }
 
   /** Returns the pause before the next attempt, or undefined if the job has failed for good. */
@@ -173,40 +136,14 @@ export class Run implements RunningJob, Policy {
 
   /** Never rejects, because a task need not await its reports. */
   async #sendProgress(): Promise<void> {
-    if (this.#hasEnded || this.#settings.resultTtl === 0) return;
+    if (this.#settings.resultTtl === 0) return;
+    const group = this.#group;
     const { receipt, visibility } = this.#delivery;
-    // The extension makes the transaction fail once the job is no longer this worker's.
-    const extend = this.#group.command('QUEUE.EXTEND', receipt, visibility);
-    await this.#commit([setRecord(this.queue, this.#recordOf('running'))], extend).catch((error: unknown) => {
-      if (lacksRoom(error)) this.#group.warnOfNoRoom(error);
-      else if (!isTransient(error) && !hasCode(error, 'STALERECEIPT')) this.#group.warn(error);
+    const command = group.command('QUEUE.EXTEND', receipt, visibility, 'PROGRESS', this.#progress);
+    const options = { lane: 'exclusive', outlivesClient: true } as const;
+    await request(group.cluster, 'read', command, options).catch((error: unknown) => {
+      if (lacksRoom(error)) group.warnOfNoRoom(error);
+      else if (!isTransient(error) && !hasCode(error, 'STALERECEIPT')) group.warn(error);
     });
-  }
-
-  async #commit(commands: Argument[][], settlement: Command): Promise<void> {
-    await commitWith(this.#group.cluster, commands, settlement.map(encode)).catch((error: unknown) => {
-      throw this.#withAdvice(error);
-    });
-  }
-
-  #withAdvice(error: unknown): unknown {
-    if (error instanceof DeniedError) {
-      return new DeniedError(`${error.message} (a worker writes the keys ${prefixOf(this.queue)}*)`, error.code);
-    }
-    if (!(error instanceof RefusedError) || error.code !== 'CROSSGROUP') return error;
-    return new RefusedError(`CROSSGROUP the queue '${this.queue}' is not in the Raft group of its records or its ` +
-      'chained jobs: let Tasks create the queues, or give them one hash tag, as in ' +
-      `{shop}tasks. The server said: ${error.message}`, error.code);
-  }
-
-  /** `result` is JSON already. */
-  #recordOf(state: JobRecord['state'], result?: string, error?: JobFailure): StoredRecord {
-    const attempts = Math.min(this.attempt, this.maxDeliveries); // A later delivery only reports the last crash.
-    const record: JobRecord = {
-      task: this.task, state, attempts, enqueued_at: this.#delivery.publishedAt,
-      started_at: this.#startedAt, finished_at: state === 'running' ? undefined : Date.now(), error,
-    };
-    const rest = `${this.#progress ? `,"progress":${this.#progress}` : ''}${result ? `,"result":${result}` : ''}}`;
-    return { id: this.id, text: JSON.stringify(record).slice(0, -1) + rest, ttl: this.#settings.resultTtl };
   }
 }

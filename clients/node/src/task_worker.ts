@@ -1,14 +1,13 @@
 /** Implements Tasks.work(), which runs the worker of Queue.work() for each queue, and the queues' schedules. */
 import { type Abortable, checkArray, checkOptions, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
-import { DeniedError, describe, ignore, isTransient, lacksRoom } from './errors';
+import { describe, hasCode, ignore, isTransient, lacksRoom } from './errors';
 import { asFields, asNumber } from './protocol';
 import type { Queue } from './queue';
 import { request } from './request';
 import type { Schedule } from './schedule';
 import type { Application } from './task';
-import { Committer } from './task_commit';
-import { prefixOf, TASK_GROUP } from './task_record';
+import { TASK_GROUP } from './task_options';
 import { Run } from './task_run';
 import { onAbort, pause, watch } from './time';
 import { Worker } from './worker';
@@ -55,11 +54,10 @@ export class Crew {
     checkArray('queues', queues);
     if (queues.length === 0) throw new TypeError('queues must not be empty');
     for (const topic of queues) {
-      let committer: Committer | undefined;
       this.workers.set(topic, new Worker(cluster, nonEmpty('a queue', topic), {
         policyOf: (delivery, group) => {
           this.started++;
-          return new Run(app, delivery, group, (committer ??= new Committer(group, app.defaults.resultTtl)));
+          return new Run(app, delivery, group);
         },
       }, { group: TASK_GROUP, concurrency, visibility, signal: this.stopping.signal }));
     }
@@ -113,16 +111,12 @@ export class Crew {
     if (!this.stopping.signal.aborted) await worker.run();
   }
 
-  /** Rejects if no outcome could be stored, and warns if the topic overrules the tasks' retries. */
+  /** Rejects if the cluster keeps no outcomes, and warns if the topic overrules the tasks' retries. */
   private async check(topic: string, signal: AbortSignal): Promise<void> {
-    const prefix = prefixOf(topic);
-    // Even a full database accepts this write.
-    await request(this.cluster, 'idempotent', ['DEL', `${prefix}check`], { signal }).catch((error: unknown) => {
-      if (!(error instanceof DeniedError)) throw error;
-      throw new DeniedError(
-        `a worker of the queue '${topic}' needs access to the keys ${prefix}*: ${error.message}`, error.code);
-    });
     const options = { lane: 'exclusive', signal } as const;
+    await request(this.cluster, 'read', ['QUEUE.DESCRIBE', topic, `${topic}:0:0`], options).catch((error: unknown) => {
+      if (!hasCode(error, 'NOTOPIC', 'NOPERM')) throw error;
+    });
     const info = await request(this.cluster, 'read', ['QUEUE.INFO', topic], options).catch(ignore);
     const limit = info ? asNumber(asFields(info).max_deliver) : 0;
     if (limit === 0) return;

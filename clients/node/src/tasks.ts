@@ -7,9 +7,9 @@ import { Job } from './job';
 import type { Queue } from './queue';
 import { type Application, type Definition, type RunningJob, Task, type TaskCall, type TaskHook } from './task';
 import {
-  checkedOptions, DEFAULT_NAMES, DEFAULTS, type JobOptions, SCHEDULE_NAMES, type TaskDefaults, type TaskOptions,
+  checkedOptions, DEFAULT_NAMES, DEFAULTS, type JobOptions, SCHEDULE_NAMES, TASK_GROUP, type TaskDefaults,
+  type TaskOptions,
 } from './task_options';
-import { TASK_GROUP } from './task_record';
 import { Crew, type TaskWorkOptions } from './task_worker';
 import { keepAlive } from './time';
 
@@ -61,7 +61,7 @@ export class Tasks {
     const defaults = Object.fromEntries(Object.entries(given).filter(([name]) => !isForConnect(name)));
     this.#app = {
       defaults: { ...DEFAULTS, ...defaults }, definitions: new Map(), schedules: new Map(), enqueueHooks: [],
-      runHooks: [], queue: (name) => this.queue(name), job: (id) => this.job(id),
+      runHooks: [], queue: (name) => this.queue(name), enqueued: (id) => new Job(id, () => this.#open().cluster, true),
     };
   }
 
@@ -113,7 +113,7 @@ export class Tasks {
 
   /** Returns the job with this ID, without contacting the cluster. */
   job<R = unknown>(id: string): Job<R> {
-    return new Job(id, () => this.#open().cluster, this.#app.defaults.resultTtl || DEFAULTS.resultTtl);
+    return new Job(id, () => this.#open().cluster);
   }
 
   /** Creates a missing queue as tasks need it, and returns it. Its default consumer group is `tasks`. */

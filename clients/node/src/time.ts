@@ -35,12 +35,12 @@ export function now(): number {
   return running + suspended;
 }
 
-/** Calls `action` once now() has reached `time`. Timers stand still during a suspend, so each one is short. */
-export function at(time: number, action: () => void): Cancel {
+/** Calls `action` once now() has reached `time`. Timers stand still during a suspend, so none exceeds `step`. */
+export function at(time: number, action: () => void, step = TIMER_MAX): Cancel {
   const arm = (): NodeJS.Timeout => setTimeout(() => {
     if (now() >= time) action();
     else timer = arm();
-  }, Math.max(1, Math.min(Math.ceil(time - now()), TIMER_MAX))).unref();
+  }, Math.max(1, Math.min(Math.ceil(time - now()), step))).unref();
   let timer = arm();
   return () => clearTimeout(timer);
 }

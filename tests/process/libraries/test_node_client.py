@@ -81,12 +81,24 @@ def test_every_abnormal_end_of_a_handler_is_a_failed_delivery():
     run_cases('badHandlers')
 
 
-def test_a_failed_command_of_a_commit_is_logged_and_can_be_thrown():
+def test_a_failed_command_of_a_commit_is_thrown_and_leaves_a_dead_letter():
     run_cases('failedCommit')
 
 
-def test_a_thousand_calls_share_a_connection_and_a_stream():
+def test_a_thousand_calls_share_a_connection_on_any_topics():
     run_cases('thousandCalls')
+
+
+def test_a_refusal_or_a_timeout_ends_only_its_own_wait():
+    run_cases('refusedWaiter', 'waitsInAnOutage')
+
+
+def test_a_finished_job_is_acknowledged_after_its_lease_and_the_clients_timeout():
+    run_cases('lateAcknowledgements')
+
+
+def test_a_message_can_be_unique_or_wait_for_a_batch():
+    run_cases('uniqueAndBatches')
 
 
 def test_a_failure_has_a_stack_trace_and_a_consumer_names_its_process():

@@ -48,7 +48,7 @@ def test_10000_chains_survive_the_loss_of_workers_and_leaders():
         command, env = worker_command(f'{folder}/chains.mjs', '--concurrency', '40'), {'SYNAXIS_NODES': addresses(*cluster.all)}
         workers = [stack.enter_context(Process(command, env)) for _ in range(2)]
         for turn, offset in enumerate(range(BATCH, JOBS, 2 * BATCH)):
-            wait_for(f'the job {offset}', lambda offset=offset: states(cluster, [offset]) == {'finished'}, 120)
+            wait_for(f'the job {offset}', lambda offset=offset: states(cluster, [offset]) == {'succeeded'}, 120)
             if turn % 3 == 1:
                 leader = leader_first(cluster)[0]
                 leader.kill()
@@ -61,9 +61,9 @@ def test_10000_chains_survive_the_loss_of_workers_and_leaders():
         records = []
         for first in range(0, JOBS, BATCH):
             offsets = range(first, first + BATCH)
-            wait_for(f'the jobs from {first}', lambda offsets=offsets: states(cluster, offsets) == {'finished'}, 120)
-            records += map(json.loads, ask(cluster, 'MGET', *(f'{{tasks}}:task:0:{offset}' for offset in offsets)))
+            wait_for(f'the jobs from {first}', lambda offsets=offsets: states(cluster, offsets) == {'succeeded'}, 120)
+            with cluster.all[0].client(timeout=60) as client:
+                records += [as_map(retry(client.cmd, 'QUEUE.DESCRIBE', 'tasks', f'tasks:0:{offset}', timeout=60)) for offset in offsets]
         assert states(cluster, [JOBS]) == {'unknown'}, 'a step was enqueued twice'
-        assert {record['state'] for record in records} == {'succeeded'}
-        assert sorted(record['result'] for record in records) == [[chain, number] for chain in range(CHAINS) for number in range(STEPS)]
-        assert any(record['attempts'] > 1 for record in records), 'no fault has interrupted a job'
+        assert sorted(json.loads(record['result']) for record in records) == [[chain, number] for chain in range(CHAINS) for number in range(STEPS)]
+        assert any(record['deliveries'] > 1 for record in records), 'no fault has interrupted a job'

@@ -7,11 +7,13 @@ import signal
 import subprocess
 import tempfile
 
-from harness import ROOT, SLOW
+from harness import BINARY, ROOT, SLOW
+from libraries.test_library_releases import LAST_RELEASE, node_of
 from libraries.test_node_client import one_node
 from support import node_library
 from support.manual_examples import PYTHON
 from support.recipes import manual
+from support.upgrades import stop
 from test_drivers import node_modules
 from traits import traits
 
@@ -75,7 +77,7 @@ const charge = app.task('charge', async function () {
 HOOKS
 await (process.argv[2] ? charge.enqueue() : app.work({ untilEmpty: true }));
 """
-# Each side enqueues for the other, runs the other's jobs, and reads the records that the other has written.
+# Each side enqueues for the other, runs the other's jobs, and reads the outcomes that the other has stored.
 NODE_SIDE = """
 import assert from 'node:assert/strict';
 import { Tasks } from 'synaxis';
@@ -133,10 +135,14 @@ def tasks_node():
     return one_node()
 
 
+def run_case(node, name):
+    assert run('node', f'{ROOT}/tests/process/node/tasks.mjs', node_library.build(), f'127.0.0.1:{node.resp}', name) == 'done\n'
+
+
 def run_cases(*names):
     with tasks_node() as node:
         for name in names:
-            assert run('node', f'{ROOT}/tests/process/node/tasks.mjs', node_library.build(), f'127.0.0.1:{node.resp}', name) == 'done\n'
+            run_case(node, name)
 
 
 @contextlib.contextmanager
@@ -179,7 +185,7 @@ def test_a_job_fails_after_its_own_number_of_attempts():
     run_cases('failures', 'backoff', 'crashes')
 
 
-def test_waiting_for_a_deployment_costs_no_attempt_and_ends():
+def test_waiting_for_a_deployment_costs_no_attempt():
     run_cases('deployment')
 
 
@@ -187,12 +193,41 @@ def test_an_id_belongs_to_its_task_and_a_job_can_be_rescheduled():
     run_cases('ids')
 
 
-def test_a_worker_checks_its_topic_and_its_rights_when_it_starts():
+def test_a_worker_checks_its_topic_when_it_starts():
     run_cases('start')
 
 
 def test_chained_jobs_commit_only_with_the_acknowledgement():
-    run_cases('chains', 'sharedCommits')
+    run_cases('chains')
+
+
+def test_results_travel_with_shared_acknowledgements_on_any_topic():
+    run_cases('sharedAcknowledgements', 'spreadTopic')
+
+
+def test_a_job_that_an_operator_removes_has_a_true_state():
+    run_cases('operators')
+
+
+def test_jobs_and_records_of_the_last_release_are_usable_and_keys_are_not_needed():
+    run_cases('oldRecords')
+
+
+def test_a_write_that_can_never_fit_fails_its_job():
+    run_cases('oversized')
+
+
+def test_an_older_cluster_is_named_as_the_reason():
+    with node_of(LAST_RELEASE) as node:
+        run_case(node, 'tooOld')
+
+
+@traits(tier='full')
+def test_a_cluster_whose_version_is_not_raised_is_named_as_the_reason():
+    with node_of(LAST_RELEASE) as node:
+        stop(node)
+        node.start(BINARY)
+        run_case(node, 'tooOld')
 
 
 def test_hooks_surround_publishing_and_handling():
@@ -200,7 +235,7 @@ def test_hooks_surround_publishing_and_handling():
 
 
 def test_mistakes_get_errors_that_name_them():
-    run_cases('wrongArguments', 'spreadTopic')
+    run_cases('wrongArguments')
 
 
 def test_wrong_arguments_do_not_compile():
@@ -250,7 +285,7 @@ def test_the_manuals_hooks_let_a_trace_span_producer_and_worker():
         'send charge': (None, 0), 'process charge': ('send charge', 0), 'send mail': ('process charge', 0), 'process mail': ('send mail', 2)}
 
 
-def test_python_and_node_run_each_others_tasks_and_read_their_records():
+def test_python_and_node_run_each_others_tasks_and_read_their_outcomes():
     with tasks_node() as node, project({'side.mjs': NODE_SIDE, 'side.py': PYTHON_SIDE}) as folder:
         env = {'SYNAXIS_NODES': f'127.0.0.1:{node.resp}', 'PYTHONPATH': f'{ROOT}/clients/python', 'PYTHONDONTWRITEBYTECODE': '1'}
         run(PYTHON, 'side.py', env=env, cwd=folder)

@@ -286,26 +286,100 @@ const cases = {
   },
 
   async thousandCalls() {
-    const [queue, stop] = [client.queue('{calls}'), new AbortController()];
-    await queue.limit({ concurrency: 50 });
-    const results = Promise.all(times(1000, (json) => client.queue('{calls}').call({ json }, { timeout: LONG, signal: stop.signal })));
-    await until(async () => (await queue.counts()).ready === 1000);
-    assert.ok((await connections()) < 5);
-    const working = queue.work(async (message) => {
+    const [queues, stop, waits] = [times(4, (index) => client.queue(`calls${index}`)), new AbortController(), record('QUEUE.WAIT')];
+    const results = Promise.all(times(1000, (json) => queues[json % 4].call({ json }, { timeout: LONG, signal: stop.signal })));
+    await until(() => waits.at(-1)?.args.length === 2001);
+    assert.equal(new Set(waits.filter(({ args }) => args[0] !== '1').map(({ socket }) => socket)).size, 1);
+    // A waiter that gives up does not affect the others.
+    await assert.rejects(queues[0].result(await queues[0].publish('late', { delay: LONG }), { timeout: 1 }), { code: 'TIMEOUT' });
+    const working = queues.map((queue) => queue.work(async (message) => {
       assert.deepEqual(message.headers, {});
-      if (message.json() % 10 === 0) await message.commit(['INCR', '{calls}count']);
+      if (message.json() % 10 === 0) await message.commit(['INCR', 'calls']);
       return 2 * message.json();
-    }, { concurrency: 100, visibility: LONG, signal: stop.signal });
+    }, { concurrency: 100, visibility: LONG, signal: stop.signal }));
     assert.deepEqual(await results, times(1000, (index) => 2 * index));
     stop.abort();
-    await working;
-    assert.equal((await client.command(['KEYS', '{calls}:results:*'])).length, 1);
-    const stopped = assert.rejects(queue.call('unanswered', { timeout: Infinity }), StoppedError);
-    const checks = record('QUEUE.STATE');
-    await until(() => checks.some(({ args }) => args.includes('{calls}:0:1000')));
+    await Promise.all(working);
+    assert.deepEqual((await client.command(['KEYS', '*calls*'])).map(String), ['calls']);
+    const { length } = waits;
+    const stopped = assert.rejects(queues[0].call('unanswered', { timeout: Infinity }), StoppedError);
+    await until(() => waits.length > length);
     await client.close();
     await stopped;
     assert.deepEqual(warnings, []);
+  },
+
+  async refusedWaiter() {
+    await client.command(['ACL', 'SETUSER', 'narrow', 'on', '>secret', '+@all', '~allowed']);
+    const narrow = await connect(address, { user: 'narrow', password: 'secret', timeout: 100_000 });
+    const [id, other] = await Promise.all(['allowed', 'forbidden'].map((topic) => client.queue(topic).publish('job', { outcome: LONG })));
+    let result;
+    narrow.queue('allowed').result(id).then((value) => (result = value));
+    await assert.rejects(narrow.queue('forbidden').result(other), DeniedError);
+    await workUntil(client.queue('allowed'), {}, () => 'done', () => result);
+    assert.equal(result, 'done');
+    await narrow.close();
+  },
+
+  async waitsInAnOutage() {
+    const queue = client.queue('outage');
+    const id = await queue.publish('job', { outcome: LONG });
+    let [isDown, failures, result] = [true, 0];
+    intercept('QUEUE.WAIT', (command, socket, proceed) => {
+      if (isDown && ++failures) socket.destroy();
+      return proceed();
+    });
+    queue.result(id).then((value) => (result = value));
+    await assert.rejects(queue.result(id, { timeout: 500 }), { code: 'TIMEOUT', messageId: id });
+    await until(() => failures > 2);
+    isDown = false;
+    await workUntil(queue, {}, () => 'done', () => result);
+    assert.equal(result, 'done');
+  },
+
+  async lateAcknowledgements() {
+    const queue = client.queue('late');
+    await queue.create({ partitions: 1, maxDeliveries: 1 });
+    const ids = await queue.publishBatch(['plain', 'committing'], { outcome: LONG });
+    const stateOf = async (id) => (await queue.state(id)).state;
+    // Both deliveries time out. The first acknowledgement then outlasts the client's timeout.
+    const isOverdue = () => warnings.some((text) => text.includes('no node served'));
+    let isRefused = false;
+    intercept('QUEUE.EXTEND', (command, socket, proceed) => {
+      [isRefused, command.args[3]] = [true, '0-0-1-1'];
+      return proceed();
+    });
+    intercept('QUEUE.ACK', (command, socket, proceed) => {
+      if (!isOverdue()) {
+        jump(200_000, 200_000);
+        socket.destroy();
+      }
+      return proceed();
+    });
+    await workUntil(queue, { concurrency: 2, visibility: 1000 }, async (message) => {
+      await until(async () => isRefused && (await stateOf(message.id)) === 'dead');
+      if (message.id === ids[1]) await until(isOverdue).then(() => message.commit(['INCR', 'late:count']));
+      return message.payload;
+    }, async () => (await Promise.all(ids.map(stateOf))).every((state) => state === 'succeeded'));
+    assert.deepEqual([await queue.result(ids[0]), await client.cache.get('late:count')].map(String), ['plain', '1']);
+  },
+
+  async uniqueAndBatches() {
+    const [queue, seen] = [client.queue('grouped'), []];
+    const first = await queue.publish('reindex', { unique: 'ann', outcome: LONG });
+    assert.equal(await queue.publish('dropped', { unique: 'ann' }), first);
+    await assert.rejects(queue.publish('dropped', { unique: 'ann', nx: true }), { code: 'DUPLICATE' });
+    const last = await queue.publish('last', { after: { batch: 'report', count: 2 } });
+    assert.equal((await queue.state(last)).state, 'waiting');
+    await queue.publishBatch(['good', 'bad'], { batch: 'report' });
+    await workUntil(queue, {}, ({ payload, headers }) => {
+      seen.push(`${payload} ${headers['synaxis-batch-failed'] ?? ''}`.trim());
+      if (String(payload) === 'bad') throw new DeadLetter();
+      return payload;
+    }, () => seen.length === 4);
+    assert.deepEqual(seen.sort(), ['bad', 'good', 'last 1', 'reindex']);
+    const { value: { id, state, ended } } = await queue.scan('ended').next();
+    assert.deepEqual([id, state, ended > 0, String(await queue.result(first, { timeout: 0 }))], [first, 'succeeded', true, 'reindex']);
   },
 
   async traces() {
@@ -423,17 +497,18 @@ const cases = {
   async failedCommit() {
     const [queue, rejections, results] = [client.queue('{shop}payments'), record('QUEUE.NACK'), []];
     await queue.create({ partitions: 1 });
-    const ids = await queue.publishBatch([{ json: [] }, { json: [{ throwOnError: true }] }]);
+    const ids = await queue.publishBatch([{ json: [] }, { json: [{ throwOnError: false }] }]);
     const commands = [['INCR', '{shop}count'], ['HINCRBY', '{shop}balances', 'ann', '250.0']];
     await workUntil(queue, {}, (message) => {
       results.push(message.commit(...commands, ...message.json()));
       return results.at(-1);
     }, () => results.length === 2);
-    const [, error] = await results[0];
-    await assert.rejects(results[1], { name: 'CommitError', code: 'ERR', replies: [2, error] });
+    const [, error] = await results[1];
+    const message = /command 2 of its commit \(HINCRBY \{shop\}balances\) failed/;
+    await assert.rejects(results[0], { name: 'CommitError', code: 'ERR', message, replies: [1, error] });
     for (const id of ids) {
-      const text = `the message ${id} was acknowledged, but command 2 of its commit (HINCRBY {shop}balances) failed`;
-      assert.ok(warnings.includes(`synaxis: ${text}: ${error.message}`), inspect(warnings));
+      const { state, reason } = await queue.state(id);
+      assert.deepEqual([state, reason.includes(error.message)], ['dead', true]);
     }
     assert.deepEqual(rejections, []);
   },

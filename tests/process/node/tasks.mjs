@@ -17,6 +17,7 @@ const app = new Tasks({ nodes, queue: chosen, backoff: 0, timeout: 100_000, logg
 const drain = (options) => app.work({ untilEmpty: true, visibility: LONG, ...options });
 const times = (count, make) => Promise.all(Array.from({ length: count }, (_, index) => make(index)));
 const summary = async (job) => job.status().then(({ state, attempts }) => `${state} ${attempts}`);
+const keys = async () => (await app.client.command(['KEYS', `*${chosen}*`])).map(String);
 const never = () => new Promise(() => {});
 const fail = (error) => () => {
   throw error;
@@ -24,6 +25,17 @@ const fail = (error) => () => {
 
 async function until(condition) {
   while (!(await condition())) await sleep(10);
+}
+
+/** Returns a list to which the name of every command is added when it is sent. */
+function recordCommands() {
+  const { prototype } = createRequire(`${folder}/`)('ioredis').Redis;
+  const [{ sendCommand }, names] = [prototype, []];
+  prototype.sendCommand = function (command) {
+    names.push(command.name);
+    return sendCommand.call(this, command);
+  };
+  return names;
 }
 
 /** Runs a worker while `action` runs. */
@@ -38,6 +50,7 @@ const cases = {
     const add = app.task('add', async function (a, b = 10) {
       for (let step = 1; step <= 20; step++) this.progress({ step });
       await once(gate, 'open');
+      this.progress({ step: 21 });
       return { sum: a + b, parts: [undefined] };
     });
     const job = app.job((await add.enqueue(1, undefined)).id);
@@ -50,12 +63,70 @@ const cases = {
       assert.deepEqual(await job.result(), { sum: 11, parts: [null] });
     });
     const { task, progress, enqueuedAt, startedAt, finishedAt } = await job.status();
-    assert.deepEqual([task, progress, enqueuedAt > 0, startedAt <= finishedAt], ['add', { step: 20 }, true, true]);
-    assert.equal(String(await app.client.command(['LRANGE', '{outcomes}:task:finished', 0, -1])), job.id);
+    assert.deepEqual([task, progress, enqueuedAt > 0, startedAt <= finishedAt], ['add', { step: 21 }, true, true]);
+    assert.deepEqual([(await job.wait({ timeout: 0 })).outcome, await keys()], ['succeeded', []]);
     const unrecorded = await app.task('quiet', { resultTtl: 0 }, () => new Map()).enqueue();
     await drain();
     for (const each of [unrecorded, app.job('absent:0:0'), app.job('outcomes:7:0')]) await assert.rejects(each.result(), { code: 'NORESULT' });
     assert.deepEqual(warnings, []);
+  },
+
+  async operators() {
+    const task = app.task('any', fail(new DeadLetter('no such town')));
+    const command = (name, ...rest) => app.client.command([name, chosen, ...rest]);
+    const discarded = await task.enqueue();
+    await drain();
+    await command('QUEUE.DISCARD', 'GROUP', 'tasks');
+    await assert.rejects(discarded.result(), { code: 'DEAD', reason: 'DeadLetter: no such town' });
+    const [cancelled, purged] = [await task.enqueue(), await task.enqueue()];
+    const waits = [discarded, cancelled, purged].map((job) => job.wait());
+    await command('QUEUE.CANCEL', cancelled.id);
+    await command('QUEUE.PURGE');
+    assert.deepEqual((await Promise.all(waits)).map(({ state, outcome }) => `${state} ${outcome}`),
+      ['failed discarded', 'cancelled cancelled', 'cancelled purged']);
+    await assert.rejects(purged.result(), { code: 'CANCELLED', reason: 'it was purged' });
+    await command('QUEUE.DELETE');
+    await task.enqueue();
+    assert.equal((await discarded.wait()).state, 'unknown');
+  },
+
+  async oldRecords() {
+    const queue = await app.queue();
+    const publish = (options) => queue.publish('{"args":[]}', { headers: { task: 'any' }, ...options });
+    const [ran, cancelled, asked, foreign] = [await publish(), await publish(), ...await times(2, () => publish({ outcome: LONG }))];
+    const store = (id, suffix, text) => app.client.command(['SET', `{${chosen}}:task${id.slice(chosen.length)}${suffix}`, text]);
+    // These steps are those of release 0.10.0. The last record is left from a deleted topic.
+    await store(cancelled, ':cancel', 1);
+    await queue.cancel(cancelled);
+    for (const id of [ran, asked, foreign]) {
+      const enqueuedAt = id === foreign ? 1 : (await app.job(id).status()).enqueuedAt.getTime();
+      await store(id, '', { json: { task: 'any', state: 'succeeded', attempts: 1, enqueued_at: enqueuedAt, result: id } });
+      const [message] = await app.client.command(['QUEUE.CONSUME', chosen, 'GROUP', 'tasks', 'CONSUMER', 'old', 'SHARED', 'COUNT', 1, 'BLOCK', 60_000]);
+      await app.client.command(['QUEUE.ACK', chosen, 'GROUP', 'tasks', message[message.findIndex((each) => String(each) === 'receipt') + 1]]);
+    }
+    const results = (...ids) => Promise.all(ids.map((id) => app.job(id).result().catch(({ code }) => code)));
+    assert.deepEqual(await results(ran, cancelled, asked, foreign), [ran, 'CANCELLED', asked, 'NORESULT']);
+    const waiting = await publish();
+    await app.client.command(['ACL', 'SETUSER', 'keyless', 'on', '>secret', '+@all', `~${chosen}`]);
+    await app.connect(nodes, { user: 'keyless', password: 'secret', timeout: 100_000 });
+    app.task('any', () => 'new');
+    await drain();
+    assert.deepEqual(await results(waiting, ran), ['new', 'NORESULT']);
+  },
+
+  async tooOld() {
+    const task = app.task('any', () => console.log('the job has run'));
+    const job = app.job(await (await app.queue()).publish('{"args":[]}', { headers: { task: 'any' } }));
+    const uses = [task.enqueue(), drain(), job.status(), job.result(), app.client.queue(chosen).call('job')];
+    await Promise.all(uses.map((use) => assert.rejects(use, /^RefusedError: ERR tasks and call\(\) need cluster version 13: upgrade/)));
+  },
+
+  async oversized() {
+    await app.client.command(['CONFIG', 'SET', 'maxmemory-db3', '2mb']);
+    await app.connect(nodes, { database: 3, timeout: 100_000, logger: { warn() {} } });
+    const job = await app.task('report', { retries: 0 }, () => app.client.cache.set('report', Buffer.alloc(5 << 20))).enqueue();
+    await drain();
+    assert.equal(await summary(job), 'failed 1');
   },
 
   async options() {
@@ -72,9 +143,13 @@ const cases = {
     await drain({ queues: ['options2'] });
     assert.deepEqual(ran, ['options high', 'options middle', 'options low', 'options2 other']);
     assert.deepEqual([twice[0].id, ...await Promise.all(late.map(summary))], [twice[1].id, 'delayed 0', 'delayed 0']);
-    app.task('tick', { every: 100 }, () => ran.push('tick'));
+    const ticks = [];
+    app.task('tick', { every: 100, skipOverlap: true }, function () {
+      return ticks.push(this.id);
+    });
     note.options({ every: 100, priority: 0 }).schedule('noted', 'scheduled');
-    await whileWorking(() => until(() => ran.includes('tick') && ran.includes('options scheduled')));
+    await whileWorking(() => until(() => ticks.length > 1 && ran.includes('options scheduled')));
+    assert.equal(await app.job(ticks[1]).result(), 2);
   },
 
   async failures() {
@@ -116,23 +191,22 @@ const cases = {
       for (const attempt of [1, 2, 3]) {
         await until(async () => (await summary(job)) === `retrying ${attempt}`);
         assert.equal(Math.round((await queue.state(job.id)).remaining / LONG), attempt);
-        assert.equal((await job.status()).error.message, 'Error: down');
+        const { type, message } = (await job.status()).error;
+        assert.deepEqual([type, message], ['Error', 'down']);
         assert.ok(await job.promote());
       }
     });
   },
 
   async deployment() {
-    const [job, forgotten] = [await app.remote('new').enqueue(), await app.remote('forgotten').enqueue()];
-    const key = '{deployment}:task:0:1:unknown:1';
+    const job = await app.remote('new').enqueue();
+    const { now } = Date;
+    Date.now = () => now() + 24 * LONG; // The job has waited for a day.
     await whileWorking(async () => {
       for (let i = 0; i < 6; i++) await until(() => job.promote());
       await until(async () => /no task named 'new'/.test((await job.status()).error?.message));
-      await until(() => app.client.command(['EXISTS', key]));
-      await app.client.command(['DECRBY', key, 900_000]);
-      await assert.rejects(forgotten.result(), { code: 'DEAD', reason: /no task named 'forgotten'/ });
-      assert.equal(await app.client.command(['EXISTS', key]), 0);
     });
+    assert.deepEqual(await keys(), []);
     app.task('new', { retries: 0 }, () => {});
     await job.promote();
     await drain();
@@ -142,10 +216,10 @@ const cases = {
   async ids() {
     const [first, second] = ['first', 'second'].map((name) => app.remote(name, { id: 'é'.repeat(200), delay: LONG }));
     const [job, other] = [await first.enqueue(), await second.enqueue()];
-    assert.deepEqual([(await first.enqueue()).id, other.id], [job.id, 'ids:0:1']);
+    assert.deepEqual([(await first.enqueue()).id, other.id === job.id], [job.id, false]);
     await assert.rejects(first.options({ nx: true }).enqueue(), { code: 'DUPLICATE' });
     assert.deepEqual([(await (await app.queue()).counts()).delayed, await job.cancel()], [2, true]);
-    await assert.rejects(first.enqueue(), { code: 'CANCELLED', message: /Nothing was enqueued/ });
+    assert.deepEqual([await summary(await first.enqueue()), await summary(job)], ['delayed 0', 'cancelled 0']);
     assert.deepEqual([await app.client.queue(chosen).promote(other.id), await other.promote(), await app.job('absent:0:0').promote()], [1, false, false]);
     assert.equal(await summary(await first.options({ id: 'other', nx: true, delay: -5 }).enqueue()), 'ready 0');
   },
@@ -154,10 +228,6 @@ const cases = {
     await app.client.queue(chosen).limit({ concurrency: 1, group: 'tasks' });
     await whileWorking(() => until(() => warnings.length > 0));
     assert.match(warnings[0], /after 5 attempts.*QUEUE.ALTER start MAXDELIVER 0$/);
-    await app.client.command(['ACL', 'SETUSER', 'narrow', 'on', '>secret', '+@all', '~start*']);
-    await app.connect(nodes, { user: 'narrow', password: 'secret', timeout: 100_000 });
-    await app.task('any', () => console.log('the job has run')).options({ id: 'once' }).enqueue();
-    await assert.rejects(drain(), /queue 'start' needs access to the keys \{start\}:task:\*/);
   },
 
   async crashes() {
@@ -169,7 +239,7 @@ const cases = {
     }
     await drain();
     await assert.rejects(job.result(), { code: 'DEAD', reason: /lost its worker in the last of its 5 attempts/ });
-    assert.equal(await summary(job), 'failed 5');
+    assert.equal((await job.status()).state, 'failed');
   },
 
   async chains() {
@@ -194,26 +264,17 @@ const cases = {
     assert.deepEqual(ran.sort((a, b) => a - b), [...jobs.keys()].slice(1));
     await assert.rejects(jobs[0].result(), { code: 'CANCELLED' });
     assert.deepEqual([await jobs[1].cancel(), await summary(jobs[1])], [false, 'succeeded 2']);
-    assert.equal(await app.client.command(['EXISTS', '{chains}:task:0:1:cancel']), 0);
   },
 
-  async sharedCommits() {
-    const { prototype } = createRequire(`${folder}/`)('ioredis').Redis;
-    const { sendCommand } = prototype;
-    let transactions = 0;
-    prototype.sendCommand = function (command) {
-      transactions += Number(command.name === 'exec');
-      return sendCommand.call(this, command);
-    };
-    const echo = app.task('echo', (number) => number);
-    await times(10, (number) => echo.options({ resultTtl: 0 }).enqueue(number));
-    await drain();
-    assert.equal(transactions, 0);
+  async sharedAcknowledgements() {
+    const echo = app.task('echo', (number) => (number === 7 ? 'x'.repeat(1_000_000) : number));
     const jobs = await times(200, (number) => echo.enqueue(number));
+    const sent = recordCommands();
     await drain({ concurrency: 50 });
-    assert.ok(transactions < 100, `${transactions} transactions`);
-    assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), [...jobs.keys()]);
-    assert.equal(await app.client.command(['LLEN', '{sharedCommits}:task:finished']), 100);
+    const count = sent.filter((name) => name === 'QUEUE.ACK').length;
+    assert.ok(count < 100 && !sent.includes('MULTI'), `${count} acknowledgements`);
+    const results = await Promise.all(jobs.map((job) => job.result()));
+    assert.deepEqual(results, [...jobs.keys()].map((number) => (number === 7 ? 'x'.repeat(1_000_000) : number)));
   },
 
   async hooks() {
@@ -255,10 +316,10 @@ const cases = {
 
   async spreadTopic() {
     await app.client.command(['QUEUE.CREATE', chosen, 'SPREAD']);
-    const task = app.task('any', () => {});
-    await times(12, () => task.enqueue());
-    await assert.rejects(drain(), /not in the Raft group of its records/);
-    assert.equal((await (await app.queue()).counts({ group: 'tasks' })).dead, 0);
+    const task = app.task('any', (number) => number);
+    const jobs = await times(12, (number) => task.enqueue(number));
+    await drain();
+    assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), [...jobs.keys()]);
   },
 };
 

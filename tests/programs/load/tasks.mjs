@@ -15,7 +15,8 @@ let onJob;
 app.task('empty', (number) => onJob(number));
 
 async function measure(total) {
-  await queue.publishBatch(Array.from({ length: total }, (_, number) => ({ json: { args: [number] } })), { headers: { task: 'empty' } });
+  const payloads = Array.from({ length: total }, (_, number) => ({ json: { args: [number] } }));
+  await queue.publishBatch(payloads, { headers: { task: 'empty' }, ...(kind === 'recorded' && { outcome: 60_000, group: 'tasks' }) });
   const stop = new AbortController();
   let ran = 0;
   onJob = (number) => {
