@@ -205,7 +205,8 @@ local function publish(schedule_name, s)
   return redis.pcall(unpack(command))
 end
 
-local OVER = {finished = true, dead = true, unknown = true}
+local OVER = {finished = true, dead = true, unknown = true, succeeded = true, cancelled = true, purged = true, skipped = true,
+              expired = true, discarded = true, outcome_expired = true}
 local rules, has_changes, due = {}, false, {}
 
 local function update(at, text)

@@ -163,13 +163,17 @@ class AsyncioRuntime(Runtime):
     async def sleep(self, duration: float) -> None:
         await asyncio.sleep(duration)
 
-    async def wait_for_socket(self, sock: socket.socket, writing: bool) -> bool:
+    async def wait_for_socket(self, sock: socket.socket, writing: bool, bell: socket.socket | None = None) -> bool:
         loop, ready, descriptor = asyncio.get_running_loop(), _Event(), sock.fileno()
         (loop.add_writer if writing else loop.add_reader)(descriptor, ready.set)
+        if bell:
+            loop.add_reader(bell, ready.set)
         try:
             return await ready.wait(TICK)
         finally:
             (loop.remove_writer if writing else loop.remove_reader)(descriptor)
+            if bell:
+                loop.remove_reader(bell)
 
     def spawn(self, work: Work, name: str) -> None:
         try:

@@ -98,19 +98,19 @@ class Cache:
 class Message(BaseMessage):
     """One delivery of a message. To test a handler, construct one yourself: Message(b'payload')."""
 
-    def commit(self, *commands: Command, raise_on_error: bool = False) -> list[Any]:
+    def commit(self, *commands: Command, raise_on_error: bool = True) -> list[Any]:
         """Executes commands in one transaction with the acknowledgement, so exactly once, and returns their replies.
 
-            message.commit(('INCR', 'sold'), raise_on_error=True)
+            message.commit(('INCR', 'sold'))
 
         The topic must be in the keys' Raft group, as it is by default. In a sharded cluster, they need one hash tag.
         If the transaction itself fails, so does the delivery. The code STALERECEIPT means that the message was lost.
-        If a ceiling such as WORK_CEILING stops the transaction after a write, the message becomes a dead letter.
         In a full database, the call waits until there is room. If the worker stops first, it raises the server's error,
         and the message is returned without using up a delivery.
 
-        As in Redis, a command that fails does not undo the others, so the message is not delivered again. The failure
-        is logged, and its reply is an Error. With `raise_on_error`, the call raises CommitError instead of returning.
+        As in Redis, a command that fails does not undo the others, so the message is not delivered again. It becomes a
+        dead letter, from cluster version 13 on, and the call raises CommitError. With `raise_on_error=False`, the call
+        returns that command's reply as an Error instead.
         """
         return run(self._delivery.commit(commands, raise_on_error))
 
@@ -150,6 +150,7 @@ class Queue:
     publish = blocking(BaseQueue.publish)
     publish_batch = blocking(BaseQueue.publish_batch)
     call = blocking(BaseQueue.call)
+    result = blocking(BaseQueue.result)
     state = blocking(BaseQueue.state)
     cancel = blocking(BaseQueue.cancel)
     promote = blocking(BaseQueue.promote)

@@ -1,10 +1,11 @@
 """Sends requests, with retries and failover, and decides what a failure says about the outcome."""
 import enum
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeAlias
 
 from ._cluster import Cluster, Node
-from ._connection import Connection, LinkError, ResourceError, TlsError, checked
+from ._connection import Connection, LinkError, OnStall, ResourceError, TlsError, checked
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError, StoppedError, UnavailableError, UnknownOutcomeError
 from ._pipeline import Pipeline
 from ._protocol import Command, encode
@@ -15,6 +16,8 @@ from ._time import now
 
 # This receives the index and the reply of each command as it arrives. The index restarts when a request is resent.
 OnReply: TypeAlias = Callable[[int, Any], None]
+# This sends commands and reads their replies. It closes the connection unless all of them have been answered.
+Dialogue: TypeAlias = Callable[[Connection, OnStall], Awaitable[None]]
 
 RETRY_PAUSE = 0.05
 # A node that has received a large command may be too busy with it to answer a health check.
@@ -65,6 +68,10 @@ class Channel:
         self.process.check()
         return await _Request(self, kind, commands, timeout, stop, on_reply).start()
 
+    async def converse(self, route: Command, dialogue: Dialogue, stop: Stop) -> None:
+        """Runs a dialogue of reads at the node that would get the command `route`, and repeats it during an outage."""
+        await _Request(self, Kind.PIPELINE, [route], math.inf, stop, None, dialogue).start()
+
     def reserved(self) -> int:
         """Returns how many idle connections to leave for renewals, in case no more can be opened."""
         return 1 if self.cluster.held_locks and self.lane is not Lane.URGENT else 0
@@ -108,7 +115,7 @@ class _Request:
     waiting_since: float
 
     def __init__(self, channel: Channel, kind: Kind, commands: Sequence[Command], timeout: float | None,
-                 stop: Stop | None, on_reply: OnReply | None) -> None:
+                 stop: Stop | None, on_reply: OnReply | None, dialogue: Dialogue | None = None) -> None:
         self._channel = channel
         self._cluster = cluster = channel.cluster
         self._kind = kind
@@ -116,6 +123,7 @@ class _Request:
         self._pieces = pack(commands)
         self._stop = stop
         self._on_reply = on_reply
+        self._dialogue = dialogue
         self._began = now()
         self._deadline = self._began + (cluster.timeout if timeout is None else timeout)
         command = commands[-1 if kind is Kind.TRANSACTION else 0]  # A handler's commit ends with its acknowledgement.
@@ -210,6 +218,8 @@ class _Request:
             return results[0]
         connection = await self._connect()
         self.sent = True
+        if self._dialogue:
+            return await self._dialogue(connection, self.on_stall)
         if self._on_reply:
             replies = await self._report_replies(connection, self._on_reply)
         else:

@@ -24,9 +24,9 @@ from ._sockets import Dialer
 from ._time import TICK, Duration, now, seconds
 
 if TYPE_CHECKING:
-    from ._call import Inbox
     from ._lock import Keeper
     from ._pipeline import Pipeline
+    from ._wait import Reader
 
 log = logging.getLogger('synaxis')
 
@@ -248,6 +248,7 @@ class Cluster:
         self.current = self.nodes[0]
         self.leaders: dict[int | None, Node] = {}  # by Raft group
         self.closed = False
+        self.awaitable_topics: set[str] = set()  # The user may wait for their messages.
         self._routes: Routes | None = None
         self._next_warning = -math.inf
         self._begin_process()
@@ -268,7 +269,7 @@ class Cluster:
         self.held_locks: set[object] = set()
         self.lock_waiters: dict[bytes, int] = {}  # the number of tasks that wait for each lock
         self.keeper: 'Keeper | None' = None
-        self.inboxes: dict[str, 'Inbox'] = {}  # by topic
+        self.reader: 'Reader | None' = None
         self._next_survey = now() + FIRST_SURVEY_DELAY
         self._mutex = threading.Lock()
         for node in self.nodes:

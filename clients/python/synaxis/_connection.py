@@ -131,6 +131,15 @@ class Connection:
         del replies[:count]
         return taken
 
+    async def listen(self, bell: socket.socket | None, on_stall: OnStall) -> list[Any]:
+        """Waits until bytes arrive here or at `bell`, and returns the replies that are complete."""
+        try:
+            await self._wait(on_stall, writing=False, bell=bell)
+            self.receive()
+        except BaseException as error:
+            raise self.fail(error)
+        return await self.exchange((), len(self.replies), on_stall)
+
     def encrypt(self, data: bytes) -> bytes:
         """Returns the bytes to pass to write()."""
         return self._tls.encrypt(data) if self._tls else data
@@ -211,9 +220,9 @@ class Connection:
         while data and (data := self.write(data)):
             await self._wait(on_stall, writing=True)
 
-    async def _wait(self, on_stall: OnStall, writing: bool) -> None:
+    async def _wait(self, on_stall: OnStall, writing: bool, bell: socket.socket | None = None) -> None:
         began = now()
-        while not await self._runtime.wait_for_socket(self.socket, writing):
+        while not await self._runtime.wait_for_socket(self.socket, writing, bell):
             on_stall(began)
 
     async def _handshake(self, tls: _Tls, on_stall: OnStall) -> None:

@@ -10,7 +10,7 @@ import threading
 from typing import TYPE_CHECKING, Any
 
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane
-from ._delivery import Delivery
+from ._delivery import Delivery, acknowledgements
 from ._errors import TRANSIENT, Error, StoppedError, UnknownOutcomeError, lacks_room
 from ._extension import FALLBACK_VISIBILITY, extension_interval
 from ._handling import handle
@@ -136,17 +136,12 @@ class Consumer:
             # The second bound stops a consumer whose acknowledgements get no replies.
             count = self._slots - max(len(self._busy), len(self.deliveries) - abandoned - self._slots)
             self._is_about_to_ask = count <= 0
-            # Transactions are costly, so those that would free no slot wait for the one that is under way, and share the next.
-            is_gathering = count <= 0 and any(delivery.has_effects for delivery in self._finished)
-            finished = [] if is_gathering else self._take_finished()
+            finished = self._take_finished()
         is_current = all(self.deliveries[delivery] is self.membership.current for delivery in finished)
         if count <= 0 or not is_current or not isolation.begin_request():
             self._acknowledge_separately(finished)
             await self._changed.wait(TICK)
             return
-        if any(delivery.has_effects for delivery in finished):  # A transaction travels beside the request instead.
-            self._worker.spawn_or_run(functools.partial(self._acknowledge, finished), 'synaxis-ack')
-            finished = []
         try:
             if self._pool:
                 self._pool.resize(self._slots + abandoned)
@@ -180,7 +175,7 @@ class Consumer:
                 self._forget(finished)
             finished.clear()
 
-        ack = worker.command('QUEUE.ACK', *(delivery.receipt for delivery in finished))
+        ack = worker.command('QUEUE.ACK', *acknowledgements(finished))
         return await self._channel.request(Kind.SERIES, ack, consume, timeout=timeout, stop=self._should_withdraw,
                                            on_reply=on_reply)
 
@@ -220,7 +215,8 @@ class Consumer:
         if worker.given_visibility:
             extend_at = max(extend_at, asked_at + extension_interval(visibility))
         deliveries = [Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
-                               extend_at, fields['deliveries'], fields.get('previous')) for fields in messages]
+                               extend_at, fields['deliveries'], fields.get('previous'), 'outcome' in fields)
+                      for fields in messages]
         worker.admit(deliveries, messages)
         with self._mutex:
             self.deliveries.update(dict.fromkeys(deliveries, member))
@@ -247,7 +243,7 @@ class Consumer:
         if not has_succeeded:
             await self._worker.park_in_child()
             self._forget([delivery])
-        elif now() > began + SHARED_ACK_AGE_MAX:
+        elif now() > began + SHARED_ACK_AGE_MAX or not self._worker.shares_acknowledgement(delivery):
             await self._acknowledge([delivery])
         else:
             self._finish(delivery)
@@ -293,10 +289,23 @@ class Consumer:
         except Error as error:
             self._note_unreported(deliveries, error)
             self._worker.report(error)
+            if isinstance(error, TRANSIENT) and error.code != 'STALERECEIPT':
+                with contextlib.suppress(RuntimeError):  # Without a thread, the messages are delivered again.
+                    self._worker.spawn(self._acknowledge_late(deliveries), 'synaxis-ack')
         except Exception as error:
             self._worker.fail(error)
         await self._worker.park_in_child()
         self._forget(deliveries)
+
+    async def _acknowledge_late(self, deliveries: list[Delivery]) -> None:
+        """Repeats an acknowledgement until an outage ends. It occupies no slot, because other Raft groups may work."""
+        while not self._worker.should_stop():
+            try:
+                return await self._worker.acknowledge(deliveries)
+            except Error as error:
+                if not isinstance(error, TRANSIENT) or error.code == 'STALERECEIPT':
+                    return self._worker.report(error)
+            await self._worker.stopping.wait(RETRY_PAUSE)
 
     def _forget(self, deliveries: list[Delivery]) -> None:
         with self._mutex:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane
 from ._errors import CommitError, Error, RefusedError, UnknownOutcomeError, lacks_room
 from ._protocol import Command, Value, encode, transaction_command
-from ._result import ReplyAddress
 from ._runtime import BlockingEvent
 from ._time import now
 
@@ -63,8 +62,8 @@ def _failed_commands(message_id: str, commands: Sequence[Command], replies: list
     for number, (command, reply) in enumerate(zip(commands, replies), 1):
         if error := _first_error(reply):
             shown = f'{_shown(command[0])} {_first_key(command)}'.rstrip()
-            yield CommitError(f'the message {message_id} was acknowledged, but command {number} of its commit '
-                              f'({shown}) failed: {error}', error.code, replies)
+            yield CommitError(f'command {number} ({shown}) has failed in the commit of the message {message_id}, which is '
+                              f'not delivered again: {error}', error.code, replies)
 
 
 class Delivery:
@@ -72,7 +71,7 @@ class Delivery:
 
     def __init__(self, worker: 'Worker | None' = None, id: str = '', receipt: bytes = b'', visibility: float = math.inf,
                  expires_at: float = math.inf, extend_at: float = math.inf, number: int = 1,
-                 previous: bytes | None = None) -> None:
+                 previous: bytes | None = None, has_outcome: bool = False) -> None:
         self.worker = worker
         self.id = id
         self.number = number  # The first delivery of a message is number 1.
@@ -101,8 +100,8 @@ class Delivery:
         self.is_excused = False  # The message is returned, and the delivery does not count as a failed one.
         self.return_delay = 0.0
         self.job: 'RunningJob | None' = None  # This is set if the message calls a task.
-        self.has_effects = False  # Worker.acknowledge() adds writes, so the acknowledgement needs its own request.
-        self.reply_to: ReplyAddress | None = None
+        self.has_outcome = has_outcome  # The queue keeps a result, so a commit leaves the message in flight until then.
+        self.result_options: Command = ()  # QUEUE.ACK has these after the receipt.
         self.commit_failure: BaseException | None = None
 
     @contextlib.contextmanager
@@ -120,6 +119,11 @@ class Delivery:
     @property
     def is_overdue(self) -> bool:
         return now() >= self.limit_at
+
+    @property
+    def is_settled(self) -> bool:
+        """True if a commit has ended the delivery, so that nothing remains to be extended or reported."""
+        return self.committed and not self.has_outcome
 
     @property
     def lost_at(self) -> float:
@@ -147,7 +151,9 @@ class Delivery:
 
     def note_stale_receipt(self) -> None:
         """Records that the server has taken the message back, unless this delivery's own report may be the cause."""
-        if not (self.committing or self.committed or self.is_settling):
+        if self.committed:
+            self.stale = True
+        elif not (self.committing or self.is_settling):
             self.stale = True
             self.signal_cancellation()
 
@@ -205,11 +211,9 @@ class Delivery:
 
     async def _execute(self, worker: 'Worker', commands: Sequence[Command]) -> list[Any]:
         """Repeats the transaction until the database has room, and returns the replies to the application's commands."""
-        pause, is_announced, uncertainty = RETRY_PAUSE, False, None
+        pause, uncertainty = RETRY_PAUSE, None
         try:
             while True:
-                # The caller would otherwise take the acknowledgement for the end.
-                is_announced = is_announced or await worker.answer(self, 'committing')
                 try:
                     return await self._transact(worker, commands)
                 except Error as error:
@@ -240,7 +244,7 @@ class Delivery:
     async def _transact(self, worker: 'Worker', commands: Sequence[Command]) -> list[Any]:
         if self.is_overdue:
             raise RefusedError('STALERECEIPT the handler has exceeded its time limit', 'STALERECEIPT')
-        transaction = [*commands, worker.command('QUEUE.ACK', self.receipt)]
+        transaction = [*commands, worker.command('QUEUE.ACK', self.receipt, *['EARLY'] * self.has_outcome)]
         try:
             with contextlib.closing(Channel(worker.cluster, Lane.ORDINARY)) as channel:
                 *replies, ack = await channel.request(Kind.TRANSACTION, *transaction)
@@ -248,6 +252,13 @@ class Delivery:
             if error.code == 'CROSSGROUP':
                 raise _with_naming_advice(error, _shown(worker.topic), commands) from None
             raise
-        if isinstance(ack, Error):
+        if isinstance(ack, Error) and ack.code == 'DEADLETTER':
+            self.has_outcome = False  # No result can follow.
+        elif isinstance(ack, Error):
             raise UnknownOutcomeError(f'the commands were executed without the acknowledgement: {ack}', ack.code)
         return list(replies)
+
+
+def acknowledgements(deliveries: list[Delivery]) -> list[Value]:
+    """Returns the arguments of QUEUE.ACK that follow the consumer group."""
+    return [word for delivery in deliveries for word in (delivery.receipt, *delivery.result_options)]

@@ -36,7 +36,7 @@ class RefusedError(Error):
 
 
 class CommitError(Error):
-    """A command of Message.commit() has failed. The others took effect, and the message is not delivered again.
+    """A command of Message.commit() has failed. The others took effect, so the message is a dead letter.
 
     `code` is that of the first failure. `replies` has each command's reply, which is an Error if it has failed.
     """
@@ -50,10 +50,10 @@ class JobError(Error):
     """Queue.call() or Job.result() has no result for the message `message_id`. `code` says why:
 
     DEAD: The message is a dead letter. `reason` and `trace` are those of its last failure.
-    CANCELLED: Job.cancel() has cancelled the job.
+    CANCELLED: The job of a task was cancelled, purged or skipped, or has expired in its queue.
     FAILED: The handler raised an exception after its commit.
     BADRESULT: The handler has done its work, but its result is too large or cannot be serialised.
-    NORESULT: The message is finished without a result, for example because it was cancelled.
+    NORESULT: No result was stored, or it has expired. Queue.call() also raises this instead of CANCELLED.
     """
 
     def __init__(self, message: str, code: str = '', message_id: str = '', reason: str = '', trace: str = '') -> None:
@@ -85,7 +85,8 @@ TRANSIENT = (UnavailableError, UnknownOutcomeError)
 # A worker or a schedule also continues after these errors. Its next request creates what has been deleted.
 _PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP')
 _ABORTED_FOR_ROOM = 'EXECABORT Transaction discarded because of: OOM '  # the reply to EXEC
-_OVERSIZED = '; the transaction is larger than that whole limit'  # No waiting can cure this refusal.
+_OVERSIZED = 'is larger than that whole limit'  # No waiting can cure this refusal.
+_TOO_OLD = ('needs version 13 of the cluster', 'ERR unknown command', 'ERR syntax error')  # The last two are from 0.10.0.
 
 
 def may_pass(error: Error) -> bool:
@@ -98,6 +99,21 @@ def lacks_room(error: BaseException) -> bool:
     if not isinstance(error, (RefusedError, UnknownOutcomeError)) or _OVERSIZED in str(error):
         return False
     return error.code in ('OOM', 'FULL') or (error.code == 'EXECABORT' and _ABORTED_FOR_ROOM in str(error))
+
+
+def is_absent(error: Error) -> bool:
+    """Returns True if the server lacks the topic or the partition that a message's ID names."""
+    return error.code == 'NOTOPIC' or 'is not a message ID' in str(error)
+
+
+def needs_upgrade(error: Error) -> bool:
+    return any(words in str(error) for words in _TOO_OLD)
+
+
+def with_upgrade_advice(error: Error) -> Error:
+    """Returns a clearer error if a cluster is too old for a command or an option that concerns outcomes."""
+    advice = f'ERR tasks and call() need cluster version 13: upgrade the cluster. The server said: {error}'
+    return RefusedError(advice, 'ERR') if needs_upgrade(error) else error
 
 
 def error_from_reply(text: str) -> Error:

@@ -9,7 +9,7 @@ from ._delivery import NOT_EXTENDED, Delivery
 from ._errors import Error, lacks_room
 from ._outcome import DeadLetter, Postpone, Retry, check_result, decisive, exit_child, failure_reason, traceback_of
 from ._process import is_forking_thread, this_process
-from ._result import encode_result, reply_address
+from ._result import result_options
 from ._time import TICK, milliseconds
 
 if TYPE_CHECKING:
@@ -27,7 +27,6 @@ async def handle(worker: 'Worker', delivery: Delivery, fields: dict[str, Any]) -
     if not await worker.isolation.wait_to_start(delivery, worker.should_stop):
         await _give_back(worker, delivery)
         return False
-    delivery.reply_to = reply_address(worker.topic, worker.group, fields)
     result, failure = await worker.invoke(fields, delivery)
     delivery.is_settling = True
     if worker.process is not this_process():
@@ -38,14 +37,17 @@ async def handle(worker: 'Worker', delivery: Delivery, fields: dict[str, Any]) -
     if not delivery.take_report():
         while not delivery.is_hang_reported:  # A worker that ended before the report would return the message.
             await worker.cluster.runtime.sleep(TICK)
-    elif delivery.committed and failure is None:
-        await _store_result(worker, delivery, result)
-    elif delivery.committed and failure is not None:
-        log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
-        await worker.answer(delivery, 'error', failure_reason(failure))
+    elif delivery.committed:
+        if failure is not None:
+            log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
+        _note_result(delivery, result, failure)
+        return not delivery.is_settled
     elif delivery.stale:
         log.warning('the message %s was cancelled or taken back while its handler ran', delivery.id,
                     exc_info=failure if isinstance(failure, Exception) else None)
+        _note_result(delivery, result, None)
+        # The receipt of a delivery that has timed out is still good until the message is delivered again.
+        return delivery.has_returned and not (delivery.knows_of_loss or delivery.is_overdue or delivery.commit_failure)
     elif _stopped_halfway(delivery.commit_failure):
         await _reject(worker, delivery, DeadLetter(str(delivery.commit_failure)))
     elif delivery.is_excused:
@@ -58,8 +60,13 @@ async def handle(worker: 'Worker', delivery: Delivery, fields: dict[str, Any]) -
 async def reject_hung(worker: 'Worker', delivery: Delivery) -> None:
     """Reports the failure of a handler that still runs after its time limit, with the place where its thread is."""
     frame = sys._current_frames().get(delivery.thread_id) if worker.cluster.runtime.is_blocking else None
+    failure = time_limit_error().with_traceback(traceback_of(frame))
     try:
-        await _reject(worker, delivery, time_limit_error().with_traceback(traceback_of(frame)))
+        if delivery.committed:
+            _note_result(delivery, None, failure)
+            await worker.acknowledge([delivery])
+        else:
+            await _reject(worker, delivery, failure)
     except Error as error:
         delivery.hang_report_failure = error
         worker.report(error)
@@ -80,7 +87,7 @@ async def _settle(worker: 'Worker', delivery: Delivery, result: object, failure:
     if failure is None and delivery.knows_of_loss:
         failure = TimeoutError(NOT_EXTENDED)
     if failure is None:
-        await _store_result(worker, delivery, result)
+        _note_result(delivery, result, None)
         return True
     failure = decisive(failure)
     if isinstance(failure, Postpone):
@@ -119,12 +126,12 @@ def _stopped_halfway(failure: BaseException | None) -> bool:
 async def _reject(worker: 'Worker', delivery: Delivery, failure: BaseException) -> None:
     worker.isolation.note_failure(delivery)
     await worker.reject(delivery, failure)
-    await worker.answer(delivery, 'nacked')
 
 
-async def _store_result(worker: 'Worker', delivery: Delivery, result: object) -> None:
-    if delivery.reply_to:
-        await worker.answer(delivery, *encode_result(result))
+def _note_result(delivery: Delivery, result: object, failure: BaseException | None) -> None:
+    """Prepares the acknowledgement of a plain handler. A task's job has done that itself."""
+    if delivery.has_outcome and not delivery.job:
+        delivery.result_options = result_options(result) if failure is None else ['RESULT', failure_reason(failure), 'TYPE', 'error']
 
 
 async def _give_back(worker: 'Worker', delivery: Delivery, *options: str) -> None:

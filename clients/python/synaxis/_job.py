@@ -1,18 +1,20 @@
-"""Reads the outcome of a job from its queue and its keys (docs/internals/libraries.md, "Tasks")."""
-import functools
+"""Reads the outcome of a job from its queue (docs/internals/libraries.md, "Tasks")."""
+import contextlib
 import json
 import math
 import re
-import time
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeAlias, TypeVar, cast
 
-from ._errors import Error, JobError, JobTimeoutError, UnknownOutcomeError
-from ._status import MessageState
-from ._task_options import GROUP
-from ._time import DAY, Duration, milliseconds, now, seconds
+from ._channel import Kind, request
+from ._errors import DeniedError, JobError
+from ._protocol import as_dict, decode
+from ._result import REMOVED, Description, is_over, result_of
+from ._runtime import run
+from ._task_options import GROUP, TASK_HEADER
+from ._time import Duration, seconds
+from ._wait import Wait, describe, parse_id
 
 if TYPE_CHECKING:
     from ._tasks import Tasks
@@ -20,17 +22,11 @@ if TYPE_CHECKING:
 _R = TypeVar('_R')
 JobState: TypeAlias = Literal['delayed', 'ready', 'running', 'retrying', 'succeeded', 'failed', 'cancelled', 'unknown']
 
-POLL_PAUSE_MIN, POLL_PAUSE_MAX = 0.005, 0.25
-ENDED = ('succeeded', 'failed', 'cancelled', 'unknown')
-_STATE_IN_QUEUE: dict[str, JobState] = {'ready': 'ready', 'blocked': 'ready', 'delayed': 'delayed',
-                                        'in_flight': 'running', 'retrying': 'retrying', 'dead': 'failed'}
-_ID = re.compile(r'(.+):([0-9]{1,4}):([0-9]{1,19})', re.DOTALL)
-
-
-@functools.lru_cache
-def key_prefix(topic: str) -> str:
-    """Returns the start of a topic's keys, whose hash tag keeps them in its Raft group."""
-    return f'{topic}:task:' if re.match(r'[^{]*\{[^}]+\}', topic) else f'{{{topic}}}:task:'
+_STATES: dict[bytes, JobState] = {
+    b'ready': 'ready', b'blocked': 'ready', b'delayed': 'delayed', b'waiting': 'delayed', b'in_flight': 'running',
+    b'retrying': 'retrying', b'succeeded': 'succeeded', b'dead': 'failed', b'discarded': 'failed',
+    **{state: 'cancelled' for state in REMOVED}}
+_FAILURE = re.compile(r'(?:([\w$.<>]+): )?(.*?)(?:\n    at |; (?:caused by|while handling|including) |\Z)', re.DOTALL)
 
 
 def to_datetime(unix_ms: int | None) -> datetime | None:
@@ -42,7 +38,7 @@ class Failure:
     """The error of a job's last attempt. `type` is the name of the exception's class, or '' if that is not known."""
     type: str
     message: str
-    traceback: str
+    traceback: str  # the error, its causes, and its frames, of which the innermost comes first
 
     def __str__(self) -> str:
         return f'{self.type}: {self.message}' if self.type else self.message
@@ -50,7 +46,7 @@ class Failure:
 
 @dataclass(frozen=True)
 class JobStatus:
-    """What has become of a job. The fields from `task` on are None until it reports progress or ends with a record."""
+    """What has become of a job. A field is None if the queue does not know it."""
     id: str
     state: JobState
     attempts: int
@@ -59,83 +55,74 @@ class JobStatus:
     progress: Any = None
     result: Any = None
     enqueued_at: datetime | None = None
-    started_at: datetime | None = None  # when the last attempt began
+    started_at: datetime | None = None  # when the first attempt began
     finished_at: datetime | None = None
+    outcome: str | None = None  # 'succeeded', 'discarded', 'cancelled', 'purged', 'skipped' or 'expired'
+
+
+def failure_from_reason(reason: bytes) -> Failure:
+    match = _FAILURE.match(text := reason.decode('utf-8', 'replace'))
+    assert match
+    return Failure((match[1] or '').rpartition('.')[2], match[2], text)
+
+
+def status_from(id: str, description: Description) -> JobStatus:
+    state, field = description['state'], description.get
+    task, result, progress = as_dict(field('headers') or []).get(TASK_HEADER), None, field('progress')
+    with contextlib.suppress(JobError):
+        result = result_of(id, description) if state == b'succeeded' else None
+    with contextlib.suppress(ValueError, RecursionError):
+        progress = json.loads(progress) if progress else None
+    error = failure_from_reason(description['reason']) if field('reason') and state != b'succeeded' else None
+    finished = field('died') if state == b'dead' else field('ended')
+    return JobStatus(id, _STATES.get(state, 'unknown'), field('deliveries') or 0, error, task and decode(task), progress, result,
+                     to_datetime(field('published')), to_datetime(field('started')), to_datetime(finished),
+                     decode(state) if state in (b'succeeded', b'discarded', *REMOVED) else None)
 
 
 class Job(Generic[_R]):
     """One call of a task, which Task.enqueue() and Tasks.job() return. The methods for asyncio begin with `a`."""
 
     def __init__(self, app: 'Tasks', id: str) -> None:
-        if not (match := _ID.fullmatch(id)):
-            raise ValueError(f'{id!r} is not the ID of a job, which has the form queue:partition:offset')
         self.id = id
-        self.queue = match[1]
+        self.queue = parse_id(id)[0]
         self._app = app
-        self._key = f'{key_prefix(self.queue)}{match[2]}:{match[3]}'
+        self._is_new = False  # This process has enqueued the job, so release 0.10.0 has not.
 
     def status(self) -> JobStatus:
         """Returns the job's state, with its progress, result or error."""
-        return self._read()[0]
+        return status_from(self.id, self._with_old_record(self._describe()))
 
     def wait(self, timeout: Duration | None = None) -> JobStatus:
         """Returns the status once the job has ended, however it did. After `timeout`, it raises JobTimeoutError."""
-        pauses = self._pauses(timeout)
-        while (status := self.status()).state not in ENDED:
-            time.sleep(next(pauses))
-        return status
+        return status_from(self.id, self._end(self._wait(timeout)))
 
     def result(self, timeout: Duration | None = None) -> _R:
         """Waits as wait() does, and returns the result, or raises JobError with the code DEAD, CANCELLED or NORESULT."""
-        return self._result_of(self.wait(timeout))
+        return cast(_R, result_of(self.id, self._end(self._wait(timeout)), 'CANCELLED'))
 
     def cancel(self, *, force: bool = False) -> bool:
         """Deletes the job, and returns False if it had ended. Without `force`, a running job is not cancelled.
 
         A running job notices within 10 s, as in Queue.cancel(), and can commit neither its result nor its chain.
         """
-        if self.status().state in ENDED:  # QUEUE.CANCEL would delete a dead letter, and thus its error.
-            return False
-        client, key = self._app.client, f'{self._key}:cancel'
-        ttl_ms = milliseconds(self._app._defaults.result_ttl or DAY)
-        is_first = client.command('SET', key, int(time.time() * 1000), 'PX', ttl_ms, 'NX', idempotent=True)
-        is_cancelled = False
-        try:
-            is_cancelled = client.queue(self.queue).cancel(self.id, force=force) > 0
-        except UnknownOutcomeError:
-            is_first = False  # The key must stay, because the job may be gone.
-            raise
-        except Error as error:
-            if not _is_absent(error):
-                raise
-        finally:
-            if is_first and not is_cancelled:
-                client.command('DEL', key, idempotent=True)
-        return is_cancelled
+        # QUEUE.CANCEL would also delete a dead letter.
+        return not is_over(self._describe()) and self._app.client.queue(self.queue).cancel(self.id, force=force) > 0
 
     def promote(self) -> bool:
         """Makes a delayed or retrying job ready now, and returns False if it was neither."""
-        try:
-            return self._app.client.queue(self.queue).promote([self.id]) > 0
-        except Error as error:
-            if not _is_absent(error):
-                raise
-            return False
+        return not is_over(self._describe()) and self._app.client.queue(self.queue).promote([self.id]) > 0
 
     async def astatus(self) -> JobStatus:
         import asyncio
         return await asyncio.to_thread(self.status)
 
     async def await_end(self, timeout: Duration | None = None) -> JobStatus:
-        """Is wait() for asyncio. It occupies no thread between its requests."""
-        import asyncio
-        pauses = self._pauses(timeout)
-        while (status := await self.astatus()).state not in ENDED:
-            await asyncio.sleep(next(pauses))
-        return status
+        """Is wait() for asyncio. It occupies no thread while it waits."""
+        return status_from(self.id, await self._await_end(self._wait(timeout)))
 
     async def aresult(self, timeout: Duration | None = None) -> _R:
-        return self._result_of(await self.await_end(timeout))
+        return cast(_R, result_of(self.id, await self._await_end(self._wait(timeout)), 'CANCELLED'))
 
     async def acancel(self, *, force: bool = False) -> bool:
         import asyncio
@@ -148,56 +135,57 @@ class Job(Generic[_R]):
     def __repr__(self) -> str:
         return f'<synaxis.Job {self.id}>'
 
-    def _read(self) -> tuple[JobStatus, dict[str, Any]]:
-        """Returns the status, and the record if that agrees with it.
+    def _describe(self, *options: str) -> Description:
+        return run(describe(self._app.client._cluster, self.queue, self.id, 'GROUP', GROUP, *options))
 
-        The queue is asked first, so a job that has left it already has its keys. While it has the job, it decides,
-        because a record may be left from before a redrive.
-        """
-        client = self._app.client
+    def _wait(self, timeout: Duration | None) -> Wait:
+        return Wait(self._app.client._cluster, self.id, math.inf if timeout is None else seconds('timeout', timeout))
+
+    def _end(self, wait: Wait) -> Description:
+        return self._with_old_record(run(wait.run()), wait)
+
+    async def _await_end(self, wait: Wait) -> Description:
+        """Lets the blocking client's reader wake a task, so that one connection serves all threads and event loops."""
+        import asyncio
+
+        from ._asyncio_runtime import AsyncioRuntime
+        if wait.is_short:
+            return await asyncio.to_thread(self._end, wait)
+        loop, done = asyncio.get_running_loop(), AsyncioRuntime().event()
+
+        def wake() -> None:
+            with contextlib.suppress(RuntimeError):  # The event loop has been closed.
+                loop.call_soon_threadsafe(done.set)
+
+        description = await wait.listen(done, wake)
+        if not self._may_have_old_record(description):
+            return description
+        return await asyncio.to_thread(self._with_old_record, description, wait)
+
+    def _may_have_old_record(self, description: Description) -> bool:
+        if description['state'] == b'finished':
+            return not self._is_new
+        return bool(description['state'] == b'succeeded' and description['result'] is None)
+
+    def _with_old_record(self, description: Description, wait: Wait | None = None) -> Description:
+        """Adds what release 0.10.0 has stored in keys. The field `record` has the rest, for Django's backend."""
+        if not self._may_have_old_record(description):
+            return description
+        tagged = self.queue if re.match(r'[^{]*\{[^}]+\}', self.queue) else f'{{{self.queue}}}'
+        key = f'{tagged}:task{self.id[len(self.queue):]}'
         try:
-            message = client.queue(self.queue).state(self.id, group=GROUP)
-        except Error as error:
-            if not _is_absent(error):
-                raise
-            message = MessageState(self.id, 'unknown', 0, None, None, '', '')
-        state, record = _STATE_IN_QUEUE.get(message.state), {}
-        if state in ('running', 'failed', None):
-            stored, cancelled_at = client.command('MGET', self._key, f'{self._key}:cancel', idempotent=True)
-            record = json.loads(stored or '{}')
-            state = state or ('succeeded' if record.get('state') == 'succeeded' else 'cancelled' if cancelled_at else None)
-        if record.get('state') != state or (state == 'running' and record.get('attempts') != message.deliveries):
-            record = {}
-        failure = Failure('', message.reason, message.trace) if message.reason else None
-        if details := record.get('error'):
-            failure = Failure(details.get('type', ''), details.get('message', ''), details.get('traceback', ''))
-        times = (to_datetime(record.get(name)) for name in ('enqueued_at', 'started_at', 'finished_at'))
-        return JobStatus(self.id, state or 'unknown', record.get('attempts', message.deliveries), failure,
-                         record.get('task'), record.get('progress'), record.get('result'), *times), record
-
-    def _pauses(self, timeout: Duration | None) -> Iterator[float]:
-        """Returns the growing pauses between polls. The iterator raises JobTimeoutError after the last one."""
-        def pauses(deadline: float) -> Iterator[float]:
-            pause = POLL_PAUSE_MIN
-            while (left := deadline - now()) > 0:
-                yield min(pause, left)
-                pause = min(2 * pause, POLL_PAUSE_MAX)
-            raise JobTimeoutError(f'the job {self.id} has not ended in time', 'TIMEOUT', self.id)
-        return pauses(math.inf if timeout is None else now() + seconds('timeout', timeout))
-
-    def _result_of(self, status: JobStatus) -> _R:
-        if status.state == 'succeeded':
-            result: _R = status.result
-            return result
-        if status.state == 'failed':
-            error = status.error or Failure('', 'no reason was given', '')
-            raise JobError(f'the job {self.id} has failed: {error}', 'DEAD', self.id, str(error), error.traceback)
-        if status.state == 'cancelled':
-            raise JobError(f'the job {self.id} was cancelled', 'CANCELLED', self.id)
-        raise JobError(f'the job {self.id} has no outcome: it has expired or was not kept, or the job has never existed',
-                       'NORESULT', self.id)
-
-
-def _is_absent(error: Error) -> bool:
-    """Returns True if the server lacks the topic or the partition that an ID names."""
-    return error.code == 'NOTOPIC' or 'is not a message ID' in str(error)
+            with wait.reading() if wait else contextlib.nullcontext() as timeout:
+                stored, cancelled_at, call = run(request(self._app.client._cluster, Kind.READ,
+                                                         ['MGET', key, f'{key}:cancel', f'{key}:call'], timeout=timeout))
+        except DeniedError:
+            return description
+        record = json.loads(stored or '{}')
+        if record.get('state') == 'succeeded' and description.get('published') in (None, record['enqueued_at']):
+            return {**description, 'state': b'succeeded', 'deliveries': record['attempts'], 'record': record,
+                    'headers': [b'task', record['task'].encode()], 'published': record['enqueued_at'],
+                    'started': record['started_at'], 'ended': record['finished_at'], 'result_type': b'json',
+                    **{name: json.dumps(record.get(name)).encode() for name in ('result', 'progress')}}
+        if cancelled_at and description['state'] == b'finished':
+            call = json.loads(call or '{}')
+            return {**description, 'state': b'cancelled', 'record': {'task': call.get('task'), 'django': call}}
+        return description

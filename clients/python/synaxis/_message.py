@@ -7,7 +7,6 @@ from typing import Any, TypeVar
 from ._delivery import Delivery
 from ._outcome import split_reason
 from ._protocol import as_dict, decode
-from ._result import REPLY_HEADER
 
 _M = TypeVar('_M', bound='BaseMessage')
 
@@ -63,7 +62,7 @@ def dead_message_from_reply(fields: dict[str, Any]) -> DeadMessage:
 
 
 def _headers(fields: dict[str, Any]) -> dict[str, str]:
-    return {name: decode(value) for name, value in as_dict(fields.get('headers', [])).items() if name != REPLY_HEADER}
+    return {name: decode(value) for name, value in as_dict(fields.get('headers', [])).items()}
 
 
 def _key(fields: dict[str, Any]) -> str | None:

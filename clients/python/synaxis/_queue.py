@@ -1,21 +1,22 @@
 """Publishes to a topic, and manages it."""
 import itertools
+import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from ._call import Inbox
 from ._channel import Kind, request
 from ._cluster import Cluster
-from ._errors import Error, RefusedError, UnknownOutcomeError
+from ._errors import Error, RefusedError, UnknownOutcomeError, with_upgrade_advice
 from ._lock import BaseLock, fence_option
 from ._message import DeadMessage, dead_message_from_reply
 from ._protocol import (OMITTED, Command, Value, as_dict, check_integer, decode, encode, encode_json, encode_payload,
                         random_id)
-from ._result import REPLY_HEADER
+from ._result import result_of
 from ._schedule import ScheduleInfo, ScheduleStore, time_zone
 from ._scheduler import Schedule, stop_copies
 from ._status import Counts, ListedState, MessageState, counts_from_reply, state_from_reply
-from ._time import DAY, Duration, milliseconds, seconds
+from ._time import DAY, Duration, milliseconds, now, seconds
+from ._wait import Wait, check_access
 
 PRIORITY_MAX = 3
 PAYLOAD_BYTES_MAX = 1 << 20
@@ -23,7 +24,8 @@ PAYLOAD_BYTES_MAX = 1 << 20
 BATCH_COUNT_MAX = 1000
 BATCH_BYTES_MAX = 512 << 10
 BATCH_ID_BYTES_MAX = 100
-GROUP_BYTES_MAX = 128
+OUTCOME_MAX = 365 * DAY
+CALL_OUTCOME_MIN = 300  # A call that has timed out leaves its result to result() for this many seconds.
 LIMIT_MAX = 10**9
 COUNT_ALL = 2**32 - 1
 
@@ -41,6 +43,14 @@ def _publish_options(key: str | None, id: str | None, priority: int, delay: Dura
     for name, value in (headers or {}).items():
         options += ['HEADER', name, value]
     return [*options, *fence_option(fence)]
+
+
+def _outcome_options(outcome: Duration | None = None, group: str | None = None, batch: str | None = None) -> Command:
+    """Checks the arguments of a publish that say who learns of the message's end, and returns their options."""
+    if group is not None and (not group or (outcome is None and batch is None)):
+        raise ValueError('group must not be empty, and needs outcome= or batch=')
+    options: list[Value] = [] if outcome is None else ['OUTCOME', milliseconds(seconds('outcome', outcome, 0.001, OUTCOME_MAX))]
+    return [*options, *([] if group is None else ['GROUP', group]), *([] if batch is None else ['BATCH', batch])]
 
 
 def _nx_options(nx: bool, id: str | None) -> Command:
@@ -187,7 +197,8 @@ class BaseQueue:
     async def publish(self, payload: Value | None = None, *, json: object = OMITTED, key: str | None = None,
                       id: str | None = None, priority: int = 0, delay: Duration = 0,
                       headers: Mapping[str, str] | None = None, fence: BaseLock | None = None,
-                      nx: bool = False) -> str:
+                      nx: bool = False, outcome: Duration | None = None, group: str | None = None,
+                      unique: str | None = None, batch: str | None = None, after: tuple[str, int] | None = None) -> str:
         """Publishes a message, and returns its Message.id once it is durable. Retries never add a second message.
 
         Args:
@@ -200,15 +211,35 @@ class BaseQueue:
             headers: The handler receives these with the payload.
             fence: The message is refused with LockLostError if this lock is lost.
             nx: If another call has used `id`, even for a message that was cancelled, the code DUPLICATE is raised.
+            outcome: The queue keeps how the message ended for this long, for state() and result().
+            group: This consumer group's end counts for `outcome` and `batch`. The default is the first to finish.
+            unique: While a message with this name waits for its first delivery, the call stores nothing. It returns
+                that message's ID, or with `nx` raises the code DUPLICATE.
+            batch: The message is a member of this open batch.
+            after: A name and a count, which open a batch. The message waits until that many members have ended.
         """
-        options = [*_publish_options(key, id, priority, delay, headers, fence), *_nx_options(nx, id)]
+        options = [*_publish_options(key, id, priority, delay, headers, fence), *_outcome_options(outcome, group, batch),
+                   *_nx_options(nx and (unique is None or id is not None), id)]
+        if unique is not None:
+            options += ['UNIQUE', unique]
+        if after is not None:
+            options += ['AFTER', after[0], after[1]]
         command: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json), 'ID', id or random_id(), *options]
-        return decode(await request(self._cluster, Kind.IDEMPOTENT, command))
+        try:
+            reply = await request(self._cluster, Kind.IDEMPOTENT, command)
+        except Error as error:
+            raise error if outcome is None else with_upgrade_advice(error) from None
+        if unique is None:
+            return decode(reply)
+        if not (fields := as_dict(reply))['stored'] and nx:
+            raise RefusedError(f"DUPLICATE the message {decode(fields['id'])} is waiting as {unique!r}", 'DUPLICATE')
+        return decode(fields['id'])
 
     async def publish_batch(self, payloads: Iterable[Value] | None = None, *, json: Iterable[object] | None = None,
                             key: str | None = None, id: str | None = None, priority: int = 0, delay: Duration = 0,
                             headers: Mapping[str, str] | None = None, fence: BaseLock | None = None,
-                            nx: bool = False) -> list[str]:
+                            nx: bool = False, outcome: Duration | None = None, group: str | None = None,
+                            batch: str | None = None) -> list[str]:
         """Publishes any number of messages with the options of publish(), and returns their IDs.
 
         A batch is not atomic. After UnknownOutcomeError, a call with the same `id` and payloads adds the missing ones.
@@ -218,7 +249,8 @@ class BaseQueue:
             payloads = map(encode_json, _as_list('json', json))
         elif payloads is None or json is not None:
             raise TypeError('give either payloads or json=')
-        options = [*_publish_options(key, id, priority, delay, headers, fence), *_nx_options(nx, id)]
+        options = [*_publish_options(key, id, priority, delay, headers, fence), *_nx_options(nx, id),
+                   *_outcome_options(outcome, group, batch)]
         if len(batch_id := encode(id or random_id())) > BATCH_ID_BYTES_MAX:
             raise ValueError(f'the id of a batch has at most {BATCH_ID_BYTES_MAX} bytes')
         replies = await self._send_parts(Kind.BATCH, (
@@ -235,17 +267,21 @@ class BaseQueue:
         It raises JobError if the job ends without a result, and JobTimeoutError after `timeout`. Neither a timeout nor
         an interruption cancels the job.
         """
-        timeout = seconds('timeout', timeout, 0.001, 365 * DAY)
-        if not 0 < len(encode(group)) <= GROUP_BYTES_MAX:  # The server's refusal would also end the other calls.
-            raise ValueError(f'group must have from 1 to {GROUP_BYTES_MAX} bytes')
-        if REPLY_HEADER in (headers or {}):
-            raise ValueError(f'call() sets the header {REPLY_HEADER} itself')
+        timeout = seconds('timeout', timeout, 0.001, OUTCOME_MAX)
+        deadline = now() + timeout
         command: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json), 'ID', random_id(),
-                            *_publish_options(key, None, priority, delay, headers, fence)]
-        self._cluster.enter()
-        inboxes = self._cluster.inboxes
-        inbox = inboxes.get(self.topic) or inboxes.setdefault(self.topic, Inbox(self._cluster, self.topic))
-        return await inbox.call(command, group, timeout)
+                            *_publish_options(key, None, priority, delay, headers, fence),
+                            *_outcome_options(max(timeout, CALL_OUTCOME_MIN), group)]
+        await check_access(self._cluster, self.topic, min(timeout, self._cluster.timeout))
+        id = decode(await request(self._cluster, Kind.IDEMPOTENT, command, timeout=min(deadline - now(), self._cluster.timeout)))
+        return result_of(id, await Wait(self._cluster, id, deadline - now(), may_be_over=False).run())
+
+    async def result(self, id: str, *, timeout: Duration | None = None) -> Any:
+        """Waits for a message that was published with `outcome`, and returns its result or raises as call() does."""
+        wait = Wait(self._cluster, id, math.inf if timeout is None else seconds('timeout', timeout))
+        if wait.topic != self.topic:
+            raise ValueError(f'{id!r} is not a message of the topic {self.topic!r}')
+        return result_of(id, await wait.run())
 
     async def state(self, id: str, *, group: str = 'workers') -> MessageState:
         """Returns what has become of a message in a consumer group."""

@@ -1,48 +1,55 @@
-"""The format in which workers answer Queue.call(). docs/internals/libraries.md specifies it for all libraries."""
-import re
-from dataclasses import dataclass
-from typing import Any
+"""Writes a handler's result into its acknowledgement, and reads it from the message's outcome."""
+import json
+from typing import Any, TypeAlias
 
-from ._protocol import Command, Value, as_dict, encode, encode_json
+from ._errors import JobError
+from ._outcome import split_reason
+from ._protocol import Command, decode, encode_json
 
-REPLY_HEADER = 'synaxis-reply'
+Description: TypeAlias = dict[str, Any]  # the reply to QUEUE.DESCRIBE
+
 RESULT_BYTES_MAX = 1 << 20
-RESULT_TTL_MS = 300_000
-_ADDRESS = re.compile(rb'([0-9a-f]{32}):([0-9a-f]{16}):(.+)', re.DOTALL)
+ABSENT: Description = {'state': b'unknown'}
+FAILED = (b'dead', b'discarded')
+REMOVED = {b'cancelled': 'was cancelled', b'purged': 'was purged', b'skipped': 'was skipped by a seek',
+           b'expired': 'has expired in its queue'}
+FORGOTTEN = (b'finished', b'outcome_expired', b'unknown')
+_BYTES = (bytes, bytearray, memoryview)
 
 
-def results_key(topic: str, inbox: Value) -> bytes:
-    """Returns the name of the stream in which one client receives a topic's results."""
-    return b'%s:results:%s' % (encode(topic), encode(inbox))
+def is_over(description: Description) -> bool:
+    return description['state'] in (b'succeeded', *FAILED, *REMOVED, *FORGOTTEN)
 
 
-@dataclass(frozen=True)
-class ReplyAddress:
-    """Identifies the call that waits for a message's result."""
-    key: bytes
-    call: bytes
-
-    def commands(self, kind: str, value: Value) -> list[Command]:
-        """Returns the transaction that sends the caller an entry."""
-        return [['XADD', self.key, '*', 'call', self.call, 'kind', kind, 'value', value],
-                ['PEXPIRE', self.key, RESULT_TTL_MS]]
-
-
-def reply_address(topic: str, group: str, fields: dict[str, Any]) -> ReplyAddress | None:
-    """Returns where this consumer group answers a message. The producer chooses only the key's hexadecimal suffix."""
-    match = _ADDRESS.fullmatch(as_dict(fields.get('headers', [])).get(REPLY_HEADER, b''))
-    return ReplyAddress(results_key(topic, match[1]), match[2]) if match and match[3] == encode(group) else None
-
-
-def encode_result(result: object) -> tuple[str, bytes]:
-    """Returns the kind and the value of the entry for a handler's result."""
+def result_options(result: object) -> Command:
+    """Returns the options of QUEUE.ACK for a handler's result. The value is the second."""
     try:
-        if isinstance(result, (bytes, bytearray, memoryview)):
-            kind, value = 'bytes', bytes(result)
-        else:
-            kind, value = 'json', encode_json(result)
+        value, kind = (bytes(result), ()) if isinstance(result, _BYTES) else (encode_json(result), ('TYPE', 'json'))
     except Exception as error:
-        return 'invalid', f'the result is neither bytes nor JSON: {error}'.encode('utf-8', 'backslashreplace')
-    if len(value) > RESULT_BYTES_MAX:
-        return 'invalid', b'the result has %d bytes, and the limit is %d' % (len(value), RESULT_BYTES_MAX)
-    return kind, value
+        reason = f'the result is neither bytes nor JSON: {error}'
+    else:
+        if len(value) <= RESULT_BYTES_MAX:
+            return ['RESULT', value, *kind]
+        reason = f'the result has {len(value)} bytes, and the limit is {RESULT_BYTES_MAX}'
+    return ['RESULT', reason.encode('utf-8', 'backslashreplace'), 'TYPE', 'invalid']
+
+
+def result_of(id: str, description: Description, removed_code: str = 'NORESULT') -> Any:
+    """Returns the result of a message that is over, or raises the reason why it has none."""
+    state, value, kind = description['state'], description.get('result'), description.get('result_type')
+    if state in REMOVED:
+        raise JobError(f'the job {id} {REMOVED[state]}', removed_code, id)
+    if state in FAILED:
+        code, value = 'DEAD', description['reason'] or b'it has used up its deliveries'
+    elif value is None:
+        why = 'its worker has stored no result' if state == b'succeeded' else 'no outcome is kept, or it has never existed'
+        raise JobError(f'the job {id} is {decode(state)}, but {why}', 'NORESULT', id)
+    elif kind in (b'invalid', b'error'):
+        code = 'BADRESULT' if kind == b'invalid' else 'FAILED'
+    else:
+        try:
+            return json.loads(value) if kind == b'json' else value
+        except (ValueError, RecursionError):
+            code, value = 'BADRESULT', b'the result cannot be parsed as JSON'
+    reason, trace = split_reason(value)
+    raise JobError(f'the job {id} has failed: {reason}\n{trace}'.rstrip(), code, id, reason, trace)

@@ -69,8 +69,8 @@ class Runtime(abc.ABC):
         """Waits for that many seconds."""
 
     @abc.abstractmethod
-    async def wait_for_socket(self, sock: socket.socket, writing: bool) -> bool:
-        """Returns whether the socket became readable, or writable, within one TICK."""
+    async def wait_for_socket(self, sock: socket.socket, writing: bool, bell: socket.socket | None = None) -> bool:
+        """Returns whether the socket became readable, or writable, or `bell` readable, within one TICK."""
 
     @abc.abstractmethod
     def spawn(self, work: Work, name: str) -> None:
@@ -213,11 +213,14 @@ class BlockingRuntime(Runtime):
     async def sleep(self, duration: float) -> None:
         time.sleep(duration)
 
-    async def wait_for_socket(self, sock: socket.socket, writing: bool) -> bool:
+    async def wait_for_socket(self, sock: socket.socket, writing: bool, bell: socket.socket | None = None) -> bool:
         if not hasattr(select, 'poll'):
-            return any(select.select([] if writing else [sock], [sock] if writing else [], [sock], TICK))
+            readers = [] if writing else [sock, bell] if bell else [sock]
+            return any(select.select(readers, [sock] if writing else [], [sock], TICK))
         poller = select.poll()
         poller.register(sock, select.POLLOUT if writing else select.POLLIN)
+        if bell:
+            poller.register(bell, select.POLLIN)
         return bool(poller.poll(TICK * 1000))
 
     def spawn(self, work: Work, name: str) -> None:

@@ -5,13 +5,14 @@ from typing import Any, Literal, TypeAlias, cast
 from ._outcome import split_reason
 from ._protocol import as_dict, decode
 
-ListedState: TypeAlias = Literal['delayed', 'blocked', 'in_flight', 'retrying', 'dead']
-State: TypeAlias = ListedState | Literal['ready', 'finished', 'unknown']
+ListedState: TypeAlias = Literal['delayed', 'waiting', 'blocked', 'in_flight', 'retrying', 'dead', 'ended']
+State: TypeAlias = Literal['ready', 'delayed', 'waiting', 'blocked', 'in_flight', 'retrying', 'dead', 'succeeded', 'cancelled',
+                           'purged', 'skipped', 'expired', 'discarded', 'outcome_expired', 'finished', 'unknown']
 
 
 @dataclass(frozen=True)
 class MessageState:
-    """What has become of a message in one consumer group. 'finished' includes cancelled and expired messages."""
+    """What has become of a message in one consumer group. One that kept no outcome ends as 'finished'."""
     id: str
     state: State
     deliveries: int
@@ -19,6 +20,7 @@ class MessageState:
     remaining: float | None  # the seconds until it is due, or until its visibility timeout
     reason: str  # why it is dead, or why its last delivery failed
     trace: str  # where its handler failed
+    ended: float | None = None  # the Unix time of its outcome
 
 
 def state_from_reply(reply: list[Any]) -> MessageState:
@@ -26,7 +28,7 @@ def state_from_reply(reply: list[Any]) -> MessageState:
     consumer, remaining_ms = fields['consumer'], fields['remaining_ms']
     return MessageState(decode(fields['id']), cast(State, decode(fields['state'])), fields['deliveries'],
                         decode(consumer) if consumer else None, None if remaining_ms is None else remaining_ms / 1000,
-                        *split_reason(fields['reason']))
+                        *split_reason(fields['reason']), fields['ended'] / 1000 if fields.get('ended') else None)
 
 
 @dataclass(frozen=True)

@@ -204,7 +204,7 @@ class _Supervisor:
         shortest = min((timeout for held in child.held.values() for timeout in held.values()), default=math.inf)
         if now() >= max(child.heard_at, child.extended_at) + max(shortest / 4, 3 * TICK):
             child.extended_at = now()
-            self._send([['QUEUE.EXTEND', topic, 'GROUP', GROUP, receipt, milliseconds(timeout)]]
+            self._send(['QUEUE.EXTEND', topic, 'GROUP', GROUP, receipt, milliseconds(timeout)]
                        for topic, held in child.held.items() for receipt, timeout in held.items())
             self._send(self._leaving(child, child.held))
 
@@ -217,16 +217,14 @@ class _Supervisor:
         self._forget(child)
         if self._signals and not child.has_ended and any(child.held.values()):
             self._exit_code = 1
-        requests: list[list[Command]] = []
+        rejections: list[Command] = []
         kept: dict[str, list[bytes]] = {}
         for receipt, timed in overrunning:
             delivery = Delivery(id=timed.id, receipt=receipt, number=timed.attempt)
             job = RunningJob(self._app, timed.topic, delivery, timed.fields, timed.topic_limit)
-            job._started_at = timed.started_at
-            options, effects = job._rejection(time_limit_error())
-            requests.append([*effects, ['QUEUE.NACK', timed.topic, 'GROUP', GROUP, receipt, *options]])
+            rejections.append(['QUEUE.NACK', timed.topic, 'GROUP', GROUP, receipt, *job._rejection(time_limit_error())])
             kept.setdefault(timed.topic, []).append(receipt)
-        self._send([*requests, *self._leaving(child, kept)])
+        self._send([*rejections, *self._leaving(child, kept)])
 
     def _bury(self, child: _Child) -> None:
         """Deals with a process that has exited."""
@@ -240,7 +238,7 @@ class _Supervisor:
             log.error('the process %d has died with the exit code %s', child.process.pid, child.process.exitcode)
             self._start_at = now() + RESTART_PAUSE
             # Its deliveries time out at once. Unlike a rejection, that lets the next worker suspect them of the crash.
-            self._send([['QUEUE.EXTEND', topic, 'GROUP', GROUP, receipt, 1]]
+            self._send(['QUEUE.EXTEND', topic, 'GROUP', GROUP, receipt, 1]
                        for topic, held in child.held.items() for receipt in held)
 
     def _forget(self, child: _Child) -> None:
@@ -248,20 +246,19 @@ class _Supervisor:
         child.pipe.close()
         self._children.remove(child)
 
-    def _leaving(self, child: _Child, kept: dict[str, Any]) -> list[list[Command]]:
-        return [[['QUEUE.LEAVE', topic, 'GROUP', GROUP, 'CONSUMER', name, 'KEEP', *kept.get(topic, ())]]
+    def _leaving(self, child: _Child, kept: dict[str, Any]) -> list[Command]:
+        return [['QUEUE.LEAVE', topic, 'GROUP', GROUP, 'CONSUMER', name, 'KEEP', *kept.get(topic, ())]
                 for topic, names in child.names.items() for name in names]
 
-    def _send(self, requests: Iterable[list[Command]]) -> None:
-        """Sends commands and transactions on a thread, for which the interpreter waits before it exits."""
-        if listed := list(requests):
+    def _send(self, commands: Iterable[Command]) -> None:
+        """Sends commands on a thread, for which the interpreter waits before it exits."""
+        if listed := list(commands):
             threading.Thread(target=self._execute, args=(listed,), name='synaxis-supervisor').start()
 
-    def _execute(self, requests: list[list[Command]]) -> None:
-        for commands in requests:
-            kind = Kind.TRANSACTION if len(commands) > 1 else Kind.IDEMPOTENT
+    def _execute(self, commands: list[Command]) -> None:
+        for command in commands:
             try:
-                run(request(self._app.client._cluster, kind, *commands, timeout=REQUEST_TIMEOUT))
+                run(request(self._app.client._cluster, Kind.IDEMPOTENT, command, timeout=REQUEST_TIMEOUT))
             except Error as error:
                 if error.code != 'STALERECEIPT':
                     return log.warning('the jobs of a process are left to time out: %s', error)

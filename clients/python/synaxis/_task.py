@@ -9,12 +9,11 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
-from ._errors import Error, JobError
 from ._job import Job
 from ._outcome import RETRY_DELAY_MAX
 from ._protocol import Command, encode
-from ._queue import PAYLOAD_BYTES_MAX, _publish_options
-from ._task_options import OPTIONS_HEADER, TASK_HEADER, WORKER_OPTIONS, Options
+from ._queue import PAYLOAD_BYTES_MAX, _outcome_options, _publish_options
+from ._task_options import GROUP, OPTIONS_HEADER, TASK_HEADER, WORKER_OPTIONS, Options
 from ._task_run import current_job, strict_json, utf8_json
 from ._time import seconds
 
@@ -73,13 +72,12 @@ class Task(Generic[_P, _R]):
         with self._calling(args, kwargs) as (call, payload):
             call.id = self._app.queue(options.queue).publish(payload, id=self._publish_id(), nx=options.nx,
                                                              priority=options.priority, delay=self._delay(),
-                                                             headers=call.headers)
-            if options.id and not options.nx and self._is_cancelled(call.id):
-                raise JobError(f'nothing was enqueued, because the id {options.id!r} belongs to the cancelled job {call.id} '
-                               'for two minutes: use another id', 'CANCELLED', call.id)
+                                                             headers=call.headers, **self._outcome())
         if call.id is None:
             raise RuntimeError(f'a hook has suppressed the error that kept {self.name!r} from being enqueued')
-        return Job(self._app, call.id)
+        job: Job[_R] = Job(self._app, call.id)
+        job._is_new = options.id is None
+        return job
 
     async def aenqueue(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Job[_R]:
         """Is enqueue() for asyncio. It runs on a thread, so it serves any event loop."""
@@ -96,7 +94,8 @@ class Task(Generic[_P, _R]):
         id_option: Command = ['ID', publish_id] if (publish_id := self._publish_id()) else []
         with self._calling(args, kwargs) as (call, payload):
             command: Command = ['QUEUE.PUBLISH', options.queue, payload, *id_option,
-                                *_publish_options(None, None, options.priority, self._delay(), call.headers, None)]
+                                *_publish_options(None, None, options.priority, self._delay(), call.headers, None),
+                                *_outcome_options(**self._outcome())]
             job._add_to_chain(options.queue, command)
 
     def schedule(self, name: str, /, *args: _P.args, **kwargs: _P.kwargs) -> None:
@@ -126,11 +125,8 @@ class Task(Generic[_P, _R]):
         overrides = {OPTIONS_HEADER: self._options.header(self._overridden)} if self._overridden else {}
         return {TASK_HEADER: self.name, **overrides, **self._extra_headers}
 
-    def _is_cancelled(self, job_id: str) -> bool:
-        try:
-            return Job(self._app, job_id).status().state == 'cancelled'
-        except Error:  # The publish has succeeded, even if the user may not read the job or an outage has begun.
-            return False
+    def _outcome(self) -> dict[str, Any]:
+        return {'outcome': self._options.result_ttl, 'group': GROUP} if self._options.result_ttl else {}
 
     def _publish_id(self) -> str | None:
         """Returns an ID that no other task shares, and that fits the server's limit. Node.js computes the same."""

@@ -8,20 +8,19 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ._blocking import Schedule
-from ._delivery import Delivery
+from ._delivery import Delivery, acknowledgements
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError, StoppedError, may_pass
-from ._job import key_prefix
-from ._protocol import as_dict, encode
+from ._protocol import as_dict
 from ._runtime import Stop, run
 from ._task_options import GROUP
-from ._task_run import RunningJob, finishing_commands, log
+from ._task_run import RunningJob, log
 from ._time import TICK, Duration, now
+from ._wait import describe
 from ._worker import Worker
 
 if TYPE_CHECKING:
     from ._tasks import Tasks
 
-SHARED_BYTES_MAX = 1 << 20  # Jobs that commit more than this do not share a transaction.
 START_PAUSE = 1.0
 EMPTY_INTERVAL = 0.02
 
@@ -45,7 +44,7 @@ def _job(delivery: Delivery) -> RunningJob:
 
 
 class TaskWorker(Worker):
-    """Runs the jobs of one queue, and commits their outcomes with their acknowledgements."""
+    """Runs the jobs of one queue, and commits their chains with their acknowledgements."""
 
     def __init__(self, app: 'Tasks', topic: str, concurrency: int, visibility: Duration | None, stop: Stop,
                  watcher: Watcher) -> None:
@@ -61,57 +60,36 @@ class TaskWorker(Worker):
         self._watcher.on_received(self, deliveries)
         super().admit(deliveries, messages)
 
+    def shares_acknowledgement(self, delivery: Delivery) -> bool:
+        return not _job(delivery)._chain and super().shares_acknowledgement(delivery)
+
     async def acknowledge(self, deliveries: list[Delivery]) -> None:
-        """Commits jobs in one transaction. One job can cause the refusal of all, so each is then tried alone."""
-        jobs = [*map(_job, deliveries)]
-        chained = [command for job in jobs for _, command in job._chain]
-        size = sum(len(job._record) for job in jobs) + sum(len(encode(command[2])) for command in chained)
-        if len(jobs) == 1 or size <= SHARED_BYTES_MAX:
-            effects = [*finishing_commands({job: job._record for job in jobs}), *chained]
-            try:
-                replies = await self.settle('QUEUE.ACK', *(delivery.receipt for delivery in deliveries), effects=effects)
-            except Error as error:
-                if isinstance(error, (*TRANSIENT, StoppedError)) and error.code != 'STALERECEIPT':
-                    raise
-                if len(jobs) == 1:
-                    return await self._deal_with_refusal(jobs[0], error)
-            else:
-                for reply in replies if effects else ():
-                    if isinstance(reply, Error):
-                        log.error('a job of %r was acknowledged, but a write of its transaction failed: %s', self.topic, reply)
-                return
-        for delivery in deliveries:  # Its receipt keeps a job from committing twice, even after a lost reply.
-            await self.acknowledge([delivery])
+        """Acknowledges jobs. One with a chain comes alone, and its receipt keeps it from committing twice."""
+        if not (job := _job(deliveries[0]))._chain:
+            return await super().acknowledge(deliveries)
+        try:
+            replies = await self.settle('QUEUE.ACK', *acknowledgements(deliveries), effects=[command for _, command in job._chain])
+        except Error as error:
+            if isinstance(error, (*TRANSIENT, StoppedError)) or error.code == 'STALERECEIPT':
+                raise
+            return await self._deal_with_refusal(job, error)
+        if failure := next((reply for reply in replies if isinstance(reply, Error)), None):
+            log.error('the job %s of %s has failed for good, because a chained job was refused: %s', job.id, job.task, failure)
 
     async def reject(self, delivery: Delivery, failure: BaseException) -> None:
-        options, effects = _job(delivery)._rejection(failure)
-        try:
-            await self.settle('QUEUE.NACK', delivery.receipt, *options, effects=effects)
-        except Error as error:
-            raise self._with_advice(error) from None
+        await self.settle('QUEUE.NACK', delivery.receipt, *_job(delivery)._rejection(failure))
 
     async def _deal_with_refusal(self, job: RunningJob, error: Error) -> None:
         """Fails a job whose chain may be the cause, so that it cannot stop one worker after another."""
-        if error.code == 'STALERECEIPT':
-            self.report(error)
-        elif error.code == 'NOTOPIC' and job._chain:
+        if error.code == 'NOTOPIC':
             self._app._created.clear()  # The next attempt creates the topic again.
             await self.settle('QUEUE.NACK', job._delivery.receipt, 'SILENT')
-        elif may_pass(error) or not job._chain:
-            raise self._with_advice(error)
+        elif may_pass(error):
+            raise error
         else:
             job._is_final = True
             advice = 'give the queues one hash tag, as in {shop}mail. ' if error.code == 'CROSSGROUP' else ''
             await self.reject(job._delivery, type(error)(f'the chained jobs were refused: {advice}{error}', error.code))
-
-    def _with_advice(self, error: Error) -> Error:
-        if isinstance(error, DeniedError):
-            return DeniedError(f'{error} (a worker writes the keys {key_prefix(self.topic)}*)', error.code)
-        if error.code != 'CROSSGROUP':
-            return error
-        return type(error)(f'CROSSGROUP the topic {self.topic!r} is not in the Raft group of its records: use a queue '
-                           'that Tasks creates, or one with a hash tag, as in {shop}tasks. '
-                           f'The server said: {error}', error.code)
 
     async def _invoke(self, fields: dict[str, Any], delivery: Delivery) -> tuple[object, BaseException | None]:
         job, is_timed, began = _job(delivery), delivery.time_limit < math.inf, now()
@@ -190,12 +168,10 @@ class Crew:
                 self._schedules.append(queue.schedule(name, **definition))
 
     def _check(self, topic: str) -> None:
-        """Raises an error if no outcome could be stored, and warns if the topic overrules the tasks' retries."""
-        client, prefix = self._app.client, key_prefix(topic)
-        try:
-            client.command('DEL', f'{prefix}check', idempotent=True)  # Even a full database accepts this write.
-        except DeniedError as error:
-            raise DeniedError(f'a worker of the queue {topic!r} needs access to the keys {prefix}*: {error}', error.code) from None
+        """Raises an error if the cluster keeps no outcomes, and warns if the topic overrules the tasks' retries."""
+        client = self._app.client
+        with contextlib.suppress(DeniedError):
+            run(describe(client._cluster, topic, f'{topic}:0:0'))
         with contextlib.suppress(DeniedError, RefusedError):
             if limit := as_dict(client.command('QUEUE.INFO', topic, idempotent=True))['max_deliver']:
                 log.warning('the queue %r ends every job after %d attempts, whatever its retries. To lift that limit, '

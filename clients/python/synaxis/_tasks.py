@@ -7,9 +7,12 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar, cast, overload
 
 from ._blocking import Client, Queue, connect
+from ._cluster import Cluster
+from ._endpoint import endpoints
 from ._errors import Error
 from ._job import Job
 from ._protocol import Command
+from ._runtime import BlockingRuntime
 from ._signals import set_on_signal
 from ._task import Call, Task
 from ._task_options import GROUP, Options
@@ -80,7 +83,8 @@ class Tasks:
 
     def connect(self, nodes: str | Iterable[str] | None = None, **options: Any) -> None:
         """Closes the client, and has the next use call connect() with these arguments, for example in a test."""
-        self._connection = inspect.signature(connect).bind(nodes, **options).arguments
+        (bound := inspect.signature(connect).bind(nodes, **options)).apply_defaults()
+        self._connection = bound.arguments
         self.close()
 
     def close(self) -> None:
@@ -92,11 +96,11 @@ class Tasks:
     @property
     def client(self) -> Client:
         """The client, which tasks may also use for locks and the cache."""
-        if not (client := self._clients.get(None)):
-            new = connect(**self._connection)
-            if (client := self._clients.setdefault(None, new)) is not new:
-                new.close()
-        return client
+        if client := self._clients.get(None):
+            return client
+        # Unlike connect(), this does not wait for a node, which would outlast a wait's timeout or block an event loop.
+        targets = endpoints(**{name.removeprefix('tls_'): value for name, value in self._connection.items() if name != 'timeout'})
+        return self._clients.setdefault(None, Client(Cluster(targets, self._connection['timeout'], BlockingRuntime())))
 
     @overload
     def task(self, function: Callable[_P, Coroutine[Any, Any, _R]], /, *, name: str | None = None, **options: Any) -> Task[_P, _R]: ...
@@ -116,14 +120,14 @@ class Tasks:
             priority: From 0 to 3. Higher priorities run first.
             delay: A job does not run before this time has passed. A negative time means now.
             at: A job does not run before this datetime, which needs a time zone. It replaces `delay`.
-            id: Enqueueing this task with the same ID within two minutes returns the first job, or raises JobError if
-                that was cancelled.
+            id: Enqueueing this task with the same ID within two minutes returns the first job, unless that was
+                cancelled.
             nx: Any repeat of `id` raises the code DUPLICATE instead.
             retries: The number of further attempts after a failure, by default 3.
             backoff: The pause before the first retry, by default 1 s. It doubles up to `backoff_max`, by default 600 s.
             retry_on: Only these exception classes are retried. The default is all.
             time_limit: After this time, an attempt has failed with TimeoutError, and an async task is cancelled.
-            result_ttl: How long a job's outcome is kept, by default one day. With 0, none is kept.
+            result_ttl: How long a job's outcome is kept after its end, by default one day. With 0, none is kept.
             cron: The workers enqueue the task without arguments by this rule, or at the interval `every`.
                 These two, `tz` and `skip_overlap` are as in Queue.schedule().
         """
@@ -192,6 +196,10 @@ class Tasks:
     def _find(self, name: str) -> Task[Any, Any] | None:
         """Returns the task that a message names. A name never causes an import."""
         return self._tasks.get(name)
+
+    def _scope_of(self, kind: type[BaseException]) -> str:
+        """Returns what a reason has before the name of an exception's class."""
+        return ''
 
 
 def _origin(function: object) -> str:

@@ -8,17 +8,16 @@ from typing import Any, TypeAlias
 
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane
 from ._cluster import Cluster
-from ._connection import checked
 from ._consumer import Consumer
-from ._delivery import ROOM_PAUSE_MAX, Delivery
-from ._errors import TRANSIENT, Error, StoppedError, lacks_room, may_pass
+from ._delivery import ROOM_PAUSE_MAX, Delivery, acknowledgements
+from ._errors import Error, StoppedError, lacks_room, may_pass
 from ._extension import extend
 from ._handling import reject_hung
 from ._isolation import Isolation
 from ._membership import LEAVE_TIMEOUT
 from ._outcome import nack_options
 from ._process import this_process
-from ._protocol import Command, Value, as_dict, check_integer, program_name
+from ._protocol import Command, Value, as_dict, check_integer, encode, program_name
 from ._runtime import Stop, Work
 from ._time import DAY, TICK, Duration, now, seconds
 
@@ -33,6 +32,7 @@ OPTIONS_AGE_MAX = 5.0  # how long a reading of the topic's options is used
 OPTIONS_TIMEOUT = 1.0
 FIRST_OPTIONS_TIMEOUT = 3.0
 NO_ROOM_LOG_INTERVAL = 10.0
+SHARED_RESULT_BYTES_MAX = 16 << 10
 
 # This runs the application's handler on the fields of a message, and returns its result and its exception.
 Invoke: TypeAlias = Callable[[dict[str, Any], Delivery], Awaitable[tuple[object, BaseException | None]]]
@@ -169,9 +169,13 @@ class Worker:
         if self.isolates:
             self.isolation.admit(deliveries, self.max_deliveries)
 
+    def shares_acknowledgement(self, delivery: Delivery) -> bool:
+        """Returns True if one QUEUE.ACK may acknowledge this delivery with others, and bypass acknowledge()."""
+        return not delivery.result_options or len(encode(delivery.result_options[1])) <= SHARED_RESULT_BYTES_MAX
+
     async def acknowledge(self, deliveries: list[Delivery]) -> None:
-        """Reports that these handlers have succeeded. It may be bypassed unless one of the deliveries has effects."""
-        await self.settle('QUEUE.ACK', *(delivery.receipt for delivery in deliveries))
+        """Reports that these handlers have succeeded."""
+        await self.settle('QUEUE.ACK', *acknowledgements(deliveries))
 
     async def reject(self, delivery: Delivery, failure: BaseException) -> None:
         """Reports that a handler has failed."""
@@ -193,26 +197,6 @@ class Worker:
                 self.report_no_room(error)
             await self.stopping.wait(pause)
             pause = min(2 * pause, ROOM_PAUSE_MAX)
-
-    async def answer(self, delivery: Delivery, kind: str, value: bytes = b'') -> bool:
-        """Sends an entry to the Queue.call() that has published the message, if any. Returns False if it is refused.
-
-        A refusal is only logged. Otherwise a producer could stop the worker, or make it repeat a job that succeeded.
-        """
-        if not delivery.reply_to:
-            return True
-        try:
-            with contextlib.closing(Channel(self.cluster, Lane.ORDINARY)) as channel:
-                for reply in await self.send(channel, Kind.TRANSACTION, *delivery.reply_to.commands(kind, value)):
-                    checked(reply)
-            return True
-        except Error as error:
-            if isinstance(error, (*TRANSIENT, StoppedError)):
-                raise
-            if not delivery.is_waiting_for_room:
-                log.error('the result of the message %s cannot be stored in %s:results:*: %s', delivery.id, self.topic,
-                          error)
-            return False
 
     async def park_in_child(self) -> None:
         """Never returns in the child of a fork, where a surviving greenlet must not continue the parent's program."""
@@ -248,7 +232,7 @@ class Worker:
                         wake_at = min(wake_at, delivery.lost_at)
                     if delivery.is_overdue:
                         self._deal_with_overdue(consumer, delivery)
-                    elif time >= delivery.extend_at and not (delivery.stale or delivery.committed):
+                    elif time >= delivery.extend_at and not (delivery.stale or delivery.is_settled):
                         due.append(delivery)
             extend(self, due)
             await self.cluster.runtime.sleep(max(wake_at - now(), 0))
@@ -258,9 +242,9 @@ class Worker:
         """Stops waiting for a handler that ignores its time limit or the worker's cancellation."""
         if delivery.abandoned or delivery.committing or now() < delivery.limit_at + OVERDUE_GRACE:
             return
-        if not (delivery.committed or delivery.is_excused or delivery.stale) and delivery.take_report():
+        if not (delivery.is_settled or delivery.is_excused or delivery.stale) and delivery.take_report():
             self.spawn_or_run(functools.partial(reject_hung, self, delivery), 'synaxis-timeout')
-        elif delivery.committed or delivery.stale or delivery.is_hang_reported or now() >= delivery.expires_at:
+        elif delivery.is_settled or delivery.stale or delivery.is_hang_reported or now() >= delivery.expires_at:
             self._abandon(consumer, delivery)
 
     def _abandon(self, consumer: Consumer, delivery: Delivery) -> None:

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from ._delivery import Delivery
 from ._errors import Error
-from ._task_run import RunningJob, log, unix_ms
+from ._task_run import RunningJob, log
 from ._task_worker import Crew, TaskWorker, Watcher
 from ._tasks import Tasks
 from ._time import now
@@ -32,7 +32,6 @@ class TimedJob(NamedTuple):
     fields: dict[str, Any]
     topic_limit: int
     time_limit: float
-    started_at: int
     thread_id: int
 
 
@@ -97,7 +96,7 @@ class _Reporter(Watcher):
     def on_timed(self, job: RunningJob, is_running: bool) -> None:
         delivery = job._delivery
         details = TimedJob(job.queue, job.id, job.attempt, {**job._fields, 'payload': b''}, job._attempts_max,
-                           delivery.time_limit, unix_ms(), threading.get_native_id()) if is_running else None
+                           delivery.time_limit, threading.get_native_id()) if is_running else None
         (self._timed.add if is_running else self._timed.discard)(job)
         self._send('timed', job.queue, delivery.receipt, details)
 

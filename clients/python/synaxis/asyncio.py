@@ -141,7 +141,7 @@ class Election(BaseElection):
 class Message(BaseMessage):
     """One delivery of a message. To test a handler, construct one yourself: Message(b'payload')."""
 
-    def commit(self, *commands: Command, raise_on_error: bool = False) -> Coroutine[Any, Any, list[Any]]:
+    def commit(self, *commands: Command, raise_on_error: bool = True) -> Coroutine[Any, Any, list[Any]]:
         """Executes commands in one transaction with the acknowledgement, as synaxis.Message.commit() does."""
         return self._delivery.commit(commands, raise_on_error)
 

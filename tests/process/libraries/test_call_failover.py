@@ -1,4 +1,4 @@
-"""Python and Node.js call each other's handlers while their node, which leads the topics and the results, fails."""
+"""Python and Node.js call each other's handlers while their node, which leads the topics, fails."""
 import contextlib
 
 from harness import wait_for
@@ -36,7 +36,7 @@ class Pair:
         assert self.calls['nothing'].result() == ['json', 'null']
         assert 'no paper' in self.calls['failing'].result('DEAD')[0]
         self.calls['cancelled'].result('NORESULT')
-        # The producer has checked the states by now, and must still wait for the handler that has committed.
+        # The producer must still wait for the handler that has committed.
         self.handlers['committed'].end(returns='json:7')
         assert self.calls['committed'].result() == ['json', '7']
 

@@ -26,6 +26,9 @@ def test_python_keeps_its_names_and_signatures():
         released = json.loads(text)
         # The released default of 30 s wrongly overrode the topic's visibility timeout.
         released['Queue.work']['parameters']['visibility']['default'] = 'None'
+        # The released default let a commit fail silently.
+        for name in 'Message.commit', 'asyncio.Message.commit':
+            released[name]['parameters']['raise_on_error']['default'] = 'True'
         breaks = python_breaks(released, describe_package(synaxis))
         assert not breaks, '\n'.join(breaks)
 

@@ -6,7 +6,7 @@ import subprocess
 
 from harness import BINARY, ROOT, wait_for
 from libraries.scenarios.drivers import APIS, LONG, PATIENCE, Driver
-from libraries.scenarios.stage import GROUP, play, steady_node
+from libraries.scenarios.stage import GROUP, SHORT, play, steady_node
 from support.c_client import addresses
 from support.python_client_help import in_background
 from traits import traits
@@ -14,7 +14,6 @@ from traits import traits
 TRAITS = traits(tier='extended', pbft=True)
 
 CALLERS = [api for api in APIS if api != 'c']
-INBOX, NUMBER = 'a' * 32, '0' * 16
 
 
 def on_every_caller(scenario):
@@ -24,12 +23,6 @@ def on_every_caller(scenario):
 
 def call(stage, payload='job', **options):
     return stage.begin('call', topic=stage.name, payload=payload, **{'timeout': LONG, **options})
-
-
-def wait_for_checks(stage):
-    """Waits until the caller has asked for the states of its messages, and has acted on the reply."""
-    goal = len(stage.relay.sent('QUEUE.STATE')) + 2
-    wait_for('two checks', lambda: len(stage.relay.sent('QUEUE.STATE')) >= goal)
 
 
 def test_a_call_returns_the_result_or_the_final_error():
@@ -77,16 +70,6 @@ def test_a_call_ends_although_no_worker_answers():
                 break
 
 
-def test_a_timeout_names_the_last_known_state():
-    @on_every_caller
-    def scenario(stage):
-        for timeout in stage.attempts('a timeout after a check'):
-            stage.create()
-            pending = call(stage, timeout=1200 + timeout)
-            if 'last known state is ready' in ' '.join(pending.result('TIMEOUT UNKNOWN UNAVAILABLE')):
-                break
-
-
 def test_a_call_waits_for_a_handler_that_has_committed():
     @on_every_caller
     def scenario(stage):
@@ -96,7 +79,7 @@ def test_a_call_waits_for_a_handler_that_has_committed():
             pending, handler = call(stage, how), worker.handler(how)
             assert len(handler.commit(f'{stage.name}:done').result()) == 2
             running.append((how, status, pending, handler))
-        wait_for_checks(stage)
+        stage.wait_for_messages(in_flight=2)
         for how, status, pending, handler in running:
             handler.end(how, returns='bytes:late', reason='late')
             assert 'late' in pending.result(status)[-1]
@@ -111,7 +94,7 @@ def test_a_call_outlasts_lost_replies():
         call(stage, 'first')
         worker.handler('first').end()
         stage.wait_for_messages()
-        for command in 'QUEUE.PUBLISH', 'XADD', 'XREAD', 'XDEL':
+        for command in 'QUEUE.PUBLISH', 'QUEUE.ACK', 'QUEUE.WAIT':
             # A held reply also holds up the later ones on its connection, so it is lost as soon as it arrives.
             loss, pending = in_background(stage.relay.hold_reply(command).lose), call(stage, command)
             worker.handler(command, 1).end(returns=f'bytes:{command}')
@@ -121,21 +104,41 @@ def test_a_call_outlasts_lost_replies():
         worker.stop()
 
 
-def test_a_worker_writes_only_expiring_results_of_its_topic_and_group():
+def test_a_handler_that_has_committed_keeps_its_message_until_it_ends_or_overruns():
     @on_every_caller
     def scenario(stage):
         stage.create()
-        worker, other = stage.work(), 'b' * 32
-        stage.raw.cmd('SET', f'{stage.name}:results:{other}', 'not a stream')
-        invalid = ['victim', '', f'{{x}}{INBOX}', f'{INBOX}\n', INBOX.upper(), f'{INBOX}a', f'other:results:{INBOX}']
-        for header in ['victim', f'{INBOX}:{NUMBER}:others', *(f'{inbox}:{NUMBER}:workers' for inbox in [*invalid, other, INBOX])]:
-            stage.raw.cmd('QUEUE.PUBLISH', stage.name, 'job', 'HEADER', 'synaxis-reply', header)
-            worker.handler('job', 1).end(returns='bytes:done')
-        stage.wait_for_messages()
+        worker, pending = stage.work(visibility=SHORT), call(stage)
+        handler = worker.handler('job')
+        if handler.commit(f'{stage.name}:done').status('OK STALERECEIPT') == 'OK':  # A stalled machine may lose the delivery.
+            extensions = len(stage.relay.sent('QUEUE.EXTEND'))
+            wait_for('an extension after the commit', lambda: len(stage.relay.sent('QUEUE.EXTEND')) > extensions or pending.results.qsize())
+            assert len(stage.relay.sent('QUEUE.EXTEND')) > extensions
+        worker.interrupt()
+        handler.end()
+        worker.result()
+
+        for time_limit in stage.attempts('a commit within the time limit'):
+            stage.create(max_deliveries=1)
+            worker, pending = stage.work(time_limit=time_limit), call(stage)
+            if worker.handler('job').commit(f'{stage.name}:done').status('OK STALERECEIPT UNKNOWN') == 'OK':
+                assert 'time limit' in pending.result('FAILED')[-1]
+                break
+        stage.kill()
+
+
+def test_a_handler_answers_whoever_has_asked_for_an_outcome():
+    @on_every_caller
+    def scenario(stage):
+        stage.create()
+        worker = stage.work()
+        for options, state, result, kind in ((('OUTCOME', LONG), 'succeeded', '{"a":1}', 'json'), ((), 'finished', None, None)):
+            message = stage.raw.cmd('QUEUE.PUBLISH', stage.name, 'job', *options)
+            worker.handler('job', 1).end(returns='json:{"a":1}')
+            ended, = stage.raw.cmd('QUEUE.WAIT', 0, stage.name, message)
+            assert (ended['state'], ended['result'], ended['result_type']) == (state, result, kind)
         worker.stop()
-        keys = [f'{stage.name}:results:{inbox}' for inbox in (other, INBOX)]
-        assert [words[0] for words in stage.relay.sent('XADD')] == keys
-        assert 0 < stage.raw.cmd('PTTL', keys[1]) <= 300_000
+        assert ['RESULT' in words for words in stage.relay.sent('QUEUE.ACK')] == [True, False] and not stage.relay.sent('MULTI')
 
 
 def test_a_call_needs_the_rules_of_the_manual():
@@ -150,20 +153,19 @@ def test_a_call_needs_the_rules_of_the_manual():
         assert stage.stored() == []
         log_in(stage, 'producer', True)
         with Driver(stage.api) as consumer:
-            for with_rules, status in (False, 'NORESULT'), (True, 'OK'):
-                log_in(consumer, 'consumer', with_rules)
-                worker, pending = consumer.begin('work', topic=stage.name), call(stage)
-                worker.handler('job', 1).end()
-                pending.result(status)
-                worker.stop()
+            log_in(consumer, 'consumer', False)
+            worker, pending = consumer.begin('work', topic=stage.name), call(stage)
+            worker.handler('job', 1).end()
+            pending.result()
+            worker.stop()
 
     manual = pathlib.Path(ROOT, 'docs/jobs.md').read_text('utf-8')
-    commands = re.findall(r'synaxis user add \w+ (render --role (\w+) .*)', manual)
+    commands = re.findall(r'synaxis user add \w+ (render --role (\w+).*)', manual)
     assert [role for _, role in commands] == ['producer', 'consumer'], f'docs/jobs.md has other commands for adding users: {commands}'
     with steady_node() as (node, _):
         for line, role in commands:
             options = shlex.split(line.replace('render', 'render?'))  # The APIs share the users, because passwords are slow to hash.
-            for with_rules in False, True:
+            for with_rules in {False, role == 'producer'}:
                 subprocess.run([BINARY, 'user', 'add', f'{role}-{with_rules}', *(options if with_rules else options[:3]), '--nodes', addresses(node)],
                                input=b'secret', check=True, timeout=PATIENCE)
         play(scenario, node, apis=CALLERS)

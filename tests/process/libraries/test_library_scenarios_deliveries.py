@@ -150,6 +150,42 @@ def test_a_handler_that_returns_after_it_has_seen_the_loss_is_not_acknowledged()
         assert stage.take()['deliveries'] == number
 
 
+def test_a_handler_that_ends_after_its_delivery_has_timed_out_is_acknowledged():
+    def scenario(stage):
+        for commits in False, True:
+            stage.rename()
+            stage.create('job', max_deliveries=1)
+            worker = stage.work(visibility=SHORT)
+            handler = worker.handler('job', 1)
+            with stage.relay.partition():
+                stage.wait_for_messages(dead=1)
+            wait_for('the refused extension', lambda: stage.relay.refusals('QUEUE.EXTEND', stage.name))
+            if commits:
+                handler.commit(f'{stage.name}:done').result()
+            handler.end()
+            stage.wait_for_messages()
+            worker.stop()
+
+    with steady_node() as (node, _):
+        play(scenario, node, apis=[api for api in WITH_EXCEPTIONS if api != 'asyncio'])  # That API cancels such a handler.
+
+
+def test_an_acknowledgement_outlasts_the_timeout_of_its_client():
+    def scenario(stage):
+        stage.create('job', max_deliveries=1)
+        stage.connect(addresses(stage.relay), timeout=SHORT)
+        worker = stage.work()
+        handler = worker.handler('job', 1)
+        with stage.relay.refusing('QUEUE.ACK', 'NOQUORUM the acknowledgement does not arrive'):
+            handler.end()
+            wait_for('the timeout', lambda: any('does not arrive' in line for line in stage.call('logged')))
+        stage.wait_for_messages()
+        worker.stop()
+
+    with steady_node() as (node, _):
+        play(scenario, node, apis=WITH_EXCEPTIONS)
+
+
 def test_an_outage_does_not_interrupt_a_job_that_no_other_worker_can_get():
     def outlasts_outage(stage, visibility, options):
         stage.create('job', visibility=visibility, max_deliveries=1)

@@ -262,8 +262,8 @@ def test_a_commit_with_a_runaway_script_is_not_repeated() -> None:
         retry(stage.raw.cmd, 'EVAL', 'return 1', 0)  # A script waits until the ceiling is replicated.
         commit = handler.commit(key, script=f'while true do end -- {stage.api}')
         if cluster_version(stage.node) >= 13:
-            commit.result()
-            assert stage.raw.cmd('QUEUE.STATE', stage.name, *GROUP, 'ID', message)[0]['state'] == 'finished'
+            assert 'WORK_CEILING' in commit.result('PARTIAL ERR')[-1]
+            assert stage.raw.cmd('QUEUE.STATE', stage.name, *GROUP, 'ID', message)[0]['state'] == 'dead'
             handler.end()
         else:  # The transaction stops before its acknowledgement.
             commit.result('LIMIT')

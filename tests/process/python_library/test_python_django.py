@@ -83,7 +83,7 @@ subprocess.run([sys.executable, 'manage.py', 'synaxis_worker', '--until-empty'],
 for result in low, usual, high, later:
     result.refresh()
 assert (usual.status, usual.return_value, usual.attempts, usual.errors) == ('SUCCESSFUL', [3, 5], 1, []), usual
-assert usual.enqueued_at and usual.started_at <= usual.finished_at and usual.worker_ids[0]
+assert usual.enqueued_at and usual.started_at <= usual.finished_at
 assert (low.status, low.attempts, low.errors[0].exception_class) == ('FAILED', 1, Declined), low
 assert 'negative' in low.errors[0].traceback and high.errors[0].exception_class is TypeError
 assert later.status == 'READY' and backend.get_result(later.id).task.run_after == tomorrow

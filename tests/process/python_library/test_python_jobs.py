@@ -60,12 +60,10 @@ def test_over_a_thousand_calls_wait_on_one_connection():
         asyncio.run(main(node))
 
 
-def test_threads_and_a_forked_child_call_and_leave_no_results():
+def test_threads_and_a_forked_child_call_and_leave_no_keys():
     with one_node() as (_, client), working(jobs := client.queue('jobs'), echo, concurrency=4), ThreadPoolExecutor(8) as pool:
         assert list(pool.map(lambda number: jobs.call(json=number, timeout=PATIENCE), range(100))) == list(range(100))
-        key, = client.command('KEYS', '*')
-        wait_for('the deletion of the results', lambda: client.command('XLEN', key) == 0)
-        assert client.command('PTTL', key) > 0
+        assert client.command('KEYS', '*') == []
 
         unanswered = in_background(jobs.call, json=0, group='nobody', delay=LONG, timeout=LONG)
         wait_for('the delayed job', lambda: list(jobs.scan('delayed')))
@@ -98,7 +96,7 @@ def test_a_failure_names_its_frames_and_its_process():
             assert [line.split()[1] for line in failure.trace.splitlines()] == ['find_town', 'deliver']
         headers, consumer = seen.get()
         assert headers == {'to': 'ann'} and consumer.startswith('python:mail_er@')
-        for options in {'timeout': 0}, {'group': ''}, {'headers': {'synaxis-reply': 'mine'}}:
+        for options in {'timeout': 0}, {'group': ''}:
             with raises(ValueError):
                 jobs.call('letter', **options)
 

@@ -1,7 +1,7 @@
 """Chains of three tasks run while their workers and the leaders are killed."""
 import collections
 import contextlib
-import json
+import itertools
 import os
 import random
 import signal
@@ -51,8 +51,8 @@ def check_chains(count, rounds):
 
         def finished_from(number):
             """Returns a recently finished first step of at least this number, which is also its offset."""
-            ids = client.command('LRANGE', '{tasks}:task:finished', 0, -1, idempotent=True)
-            return next((app.job(id.decode()) for id in ids if int(id.rpartition(b':')[2]) >= number), None)
+            ids = [ended.id for ended in itertools.islice(app.queue().scan('ended'), 100)]
+            return next((app.job(id) for id in ids if int(id.rpartition(':')[2]) >= number), None)
 
         for name in QUEUES:
             app.queue(name).alter(backoff=0.001)
@@ -88,15 +88,11 @@ def check_chains(count, rounds):
         wait_for('the end of the chains', lambda: all(map(is_drained, QUEUES)), 10 * PATIENCE)
         attempts = collections.Counter()
         for name in QUEUES:
-            ids = [f'{name}:0:{offset}' for offset in range(count)]
             assert app.queue(name).state(f'{name}:0:{count}', group='tasks').state == 'unknown', 'a step was enqueued twice'
-            records = [json.loads(record) for record in client.command('MGET', *(f'{{{name}}}:task:0:{offset}' for offset in range(count)))]
-            assert sorted(record['result'][0] for record in records) == [*range(count)]
-            assert {record['state'] for record in records} == {'succeeded'}
-            for start in range(0, count, 1000):
-                rows = client.command('QUEUE.STATE', name, 'GROUP', 'tasks', 'ID', *ids[start:start + 1000])
-                assert {row[row.index(b'state') + 1] for row in rows} == {b'finished'}
-            attempts.update(record['attempts'] for record in records if record['result'][0] % 50)
+            statuses = [app.job(f'{name}:0:{offset}').status() for offset in range(count)]
+            assert {status.state for status in statuses} == {'succeeded'}
+            assert sorted(status.result[0] for status in statuses) == [*range(count)]
+            attempts.update(status.attempts for status in statuses if status.result[0] % 50)
         print('jobs by their number of attempts:', dict(attempts))
         return max(attempts)
 

@@ -171,7 +171,7 @@ def test_processes_that_grow_or_die_are_replaced_and_a_crashing_job_fails_alone(
             assert grow.enqueue(100).result(PATIENCE) == pid
             wait_for('the end of the grown process', lambda: is_gone(pid), PATIENCE)
             crash, others = app.remote('crash').enqueue(), [grow.enqueue(0) for _ in range(3)]
-            assert 'lost its worker' in crash.wait(4 * PATIENCE).error.message and crash.status().attempts == 5
+            assert 'lost its worker' in crash.wait(4 * PATIENCE).error.message and crash.status().attempts == 6  # The last only reports the crash.
             assert project.log().count('has died with the exit code 9') == 5
             assert all(job.result(PATIENCE) for job in others)
 

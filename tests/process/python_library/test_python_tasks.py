@@ -3,15 +3,16 @@ import asyncio
 import contextlib
 import contextvars
 import hashlib
-import json
 import logging
 import queue
 import threading
+import time
 import unittest
 from datetime import datetime, timedelta, timezone
+from unittest import mock
 
 from harness import wait_for
-from support.python_client_help import LONG, PATIENCE, addresses, in_background, one_node, raises, synaxis
+from support.python_client_help import LONG, PATIENCE, addresses, ask, in_background, one_node, raises, synaxis
 
 logging.getLogger('synaxis.tasks').addHandler(logging.NullHandler())
 
@@ -38,7 +39,7 @@ def drain(app, **options):
     in_background(app.work, until_empty=True, visibility=LONG, **options).result(PATIENCE)
 
 
-def test_a_job_has_the_agreed_message_and_record():
+def test_a_job_has_the_agreed_message_and_outcome():
     with application() as (app, client):
         @app.task
         def add(a, b=0):
@@ -53,11 +54,12 @@ def test_a_job_has_the_agreed_message_and_record():
             job.result(timeout=0)
         unrecorded = add.options(result_ttl=0).enqueue(1)
         drain(app)
-        record = json.loads(client.cache.get('{tasks}:task:0:0'))
-        assert [record.pop(name) > 0 for name in ('enqueued_at', 'started_at', 'finished_at')] == [True] * 3
-        assert record == {'task': 'add', 'state': 'succeeded', 'attempts': 1, 'result': 3}
-        assert client.command('LRANGE', '{tasks}:task:finished', 0, -1) == [job.id.encode()]
-        assert all(client.command('PTTL', key) > 0 for key in client.command('KEYS', '*'))
+        stored = ask(app.node, 'QUEUE.DESCRIBE', 'tasks', job.id)
+        assert (stored['state'], stored['result'], stored['result_type']) == ('succeeded', '3', 'json')
+        status = job.status()
+        assert (status.task, status.attempts, status.result, status.error, status.outcome) == ('add', 1, 3, None, 'succeeded')
+        assert status.enqueued_at <= status.started_at <= status.finished_at
+        assert client.command('KEYS', '*') == [] and b'cmdstat_multi' not in client.command('INFO', 'commandstats')
         assert app.job(job.id).result() == 3
         for unknown in unrecorded, app.job('tasks:0:99'), app.job('tasks:7:0'), app.job('absent:0:0'):
             assert unknown.status().state == 'unknown' and not unknown.cancel()
@@ -111,9 +113,10 @@ def test_failures_are_retried_as_the_options_say():
                          'set': (1, 'TypeError'), **dict.fromkeys(('dead', 'plain', 'garbled', 'options'), (1, 'DeadLetter'))}, found
         with raises(synaxis.JobError, 'OSError: down') as caught:
             jobs['os'].result()
-        assert caught.exception.code == 'DEAD' and 'raise failures[how]' in caught.exception.trace
+        assert caught.exception.code == 'DEAD' and caught.exception.trace.startswith('    at fail (')
         assert "the result of the task 'fail' is not JSON" in jobs['set'].status().error.message
 
+        assert jobs['dead'].status().error == synaxis.Failure('DeadLetter', 'no', 'DeadLetter: no')
         assert not jobs['os'].cancel() and jobs['os'].status().error.type == 'OSError'
 
         del failures['os']
@@ -137,20 +140,37 @@ def test_the_backoff_doubles():
         with running(app):
             for attempt in 1, 2, 3:
                 assert round(wait_for('the retry', lambda: waits_after(job, attempt)) / LONG) == attempt
-                assert 'OSError: down' in job.status().error.message
+                assert str(job.status().error) == 'OSError: down'
                 assert job.promote()
 
 
-def test_waiting_for_a_deployment_costs_no_attempt_and_ends():
+def test_an_error_is_read_back_from_its_reason():
     with application(retries=0) as (app, client):
-        job, forgotten = app.remote('new').enqueue(), app.remote('os.system').enqueue('true')
-        with running(app):
+        @app.task
+        def fail():
+            raise ValueError('line 1\nkey: value') from KeyError(7)
+
+        job, timed_out = fail.enqueue(), fail.options(queue='once').enqueue()
+        drain(app, queues=['tasks'])
+        error = job.status().error
+        assert (error.type, error.message) == ('ValueError', 'line 1\nkey: value')
+        assert error.traceback.startswith('ValueError: line 1\nkey: value; caused by KeyError: 7\n    at fail ('), error
+        client.queue('once').alter(max_deliveries=1)
+        client.command('QUEUE.CONSUME', 'once', 'GROUP', 'tasks', 'CONSUMER', 'crashing', 'VISIBILITY', 100, 'SHARED')
+        error = timed_out.wait(PATIENCE).error
+        assert error.type == '' and error.message == error.traceback != ''
+
+
+def test_waiting_for_a_deployment_costs_no_attempt_and_no_key():
+    with application(retries=0) as (app, client):
+        job = app.remote('new').enqueue()
+        # On the worker's clock, the job has waited for a year.
+        with mock.patch('synaxis._task_run.time', time=lambda: time.time() + 365 * 86400), running(app):
             for _ in range(6):
                 wait_for('a postponement', job.promote)
-            wait_for('the reason', lambda: "no task named 'new'" in str(job.status().error))
-            since = int(wait_for('the first refusal', lambda: client.cache.get('{tasks}:task:0:1:unknown:1')))
-            client.cache.set('{tasks}:task:0:1:unknown:1', since - 900_000)
-            assert forgotten.wait(PATIENCE).error.type == 'LookupError' and not client.cache.get('{tasks}:task:0:1:unknown:1')
+            wait_for('the longest pause', lambda: 30 < (app.queue().state(job.id).remaining or 0) <= 60)
+            assert "LookupError: this worker has no task named 'new'" in str(job.status().error)
+        assert client.command('KEYS', '*') == []
         app.task(lambda: synaxis.current_job().attempt, name='new')
         job.promote()
         drain(app)
@@ -166,12 +186,14 @@ def test_an_id_belongs_to_its_task_and_a_job_can_be_rescheduled():
         with raises(synaxis.RefusedError, 'DUPLICATE'):
             first.options(nx=True).enqueue('')
         assert app.queue().counts().delayed == 2 and job.cancel()
-        with raises(synaxis.JobError, 'nothing was enqueued'):
-            first.enqueue('')
+        replacement = first.enqueue('')
+        assert replacement.id != job.id and replacement.cancel()
+        lead = app.task(lambda: first.options(delay=0).chain('chained'), name='lead').enqueue()
         assert client.queue('tasks').promote([other.id]) == 1 and not other.promote() and not app.job('absent:0:0').promote()
         overdue = first.options(id=None, delay=-5).enqueue('é' * 500_000 + '\ud800')
         drain(app)
-        assert (other.result(0), overdue.result(0)) == (0, 500_001)
+        assert (other.result(0), overdue.result(0), lead.result(0)) == (0, 500_001, None)
+        assert app.job(f"tasks:0:{int(overdue.id.rpartition(':')[2]) + 1}").result(0) == len('chained')
 
 
 def test_a_worker_warns_of_a_topic_that_limits_the_attempts():
@@ -190,11 +212,13 @@ def test_priorities_delays_ids_and_schedules():
         assert len({note.options(priority=3, id='once').enqueue('high').id for _ in range(2)}) == 1
         later = [note.options(delay=LONG).enqueue(), note.options(at=datetime.now(timezone.utc) + timedelta(hours=1)).enqueue()]
         app.task(lambda: seen.put('tick'), name='tick', every=0.1)
-        note.options(every=0.1).schedule('tock', 'tock')
+        note.options(every=0.1, skip_overlap=True).schedule('tock', 'tock')
         drain(app)
         assert [*seen.queue] == ['high', 'low'] and [job.status().state for job in later] == ['delayed'] * 2
         with running(app):
             wait_for('both schedules', lambda: {'tick', 'tock'} <= {*seen.queue.copy()})
+            wait_for('an occurrence after one that kept its outcome', lambda: seen.queue.copy().count('tock') >= 2)
+        assert app.job('notes:0:4').wait(0).state == 'succeeded'
 
 
 def test_a_cancelled_job_commits_nothing_and_spares_its_batch():
@@ -220,7 +244,6 @@ def test_a_cancelled_job_commits_nothing_and_spares_its_batch():
         drain(app)
         assert sorted(ran) == [1, 3, 4] and not jobs[0].cancel()
         assert [job.wait().state for job in (waiting, *jobs)] == ['cancelled', 'succeeded', 'cancelled', 'succeeded', 'succeeded']
-        assert len(client.command('KEYS', '*:cancel')) == 2
         with raises(synaxis.JobError, 'was cancelled'):
             waiting.result()
 
@@ -282,19 +305,64 @@ def test_a_sharded_cluster_needs_one_tag_for_a_chain():
         assert 'one hash tag' in far.status().error.message and far.status().attempts == 1
 
 
-def test_the_manuals_access_rules_suffice_and_missing_ones_stop_the_worker():
+def test_a_user_needs_no_keys():
     with application() as (app, client):
-        nodes, rules = addresses(app.node), ['on', '>secret', '+@all', '-@dangerous', '+info', '~tasks*']
-        client.command('ACL SETUSER', 'shop', *rules, '~{tasks}:task:*')
-        client.command('ACL SETUSER', 'narrow', *rules)
+        client.command('ACL SETUSER', 'shop', 'on', '>secret', '+@all', '-@dangerous', '+info', '~tasks*')
         one = app.task(lambda: synaxis.current_job().progress(1), name='one', every=LONG)
-        two = app.task(lambda: 2, name='two')
-        app.connect(nodes, user='shop', password='secret')
+        app.connect(addresses(app.node), user='shop', password='secret')
         assert one.enqueue().cancel()
+        unrecorded = one.options(result_ttl=0).enqueue()
         with running(app):
             assert one.enqueue().wait(PATIENCE).progress == 1
-        app.connect(nodes, user='narrow', password='secret')
-        job = two.options(id='once').enqueue()
-        with raises(synaxis.DeniedError, "queue 'tasks' needs access to the keys .tasks.:task:"):
-            drain(app)
-        assert client.queue('tasks').state(job.id, group='tasks').deliveries == 0
+            assert app.job(unrecorded.id).wait(PATIENCE).state == 'unknown'
+
+
+def test_a_job_that_an_operator_removes_has_a_true_state():
+    with application(retries=0) as (app, client):
+        fail = app.task(lambda: 1 / 0, name='fail')
+        discarded = fail.enqueue()
+        drain(app)
+        assert app.queue().discard_dead_letters() == 1
+        assert (discarded.status().state, discarded.status().outcome) == ('failed', 'discarded')
+        with raises(synaxis.JobError, 'ZeroDivisionError'):
+            discarded.result(PATIENCE)
+        for outcome, remove in (('cancelled', lambda: client.command('QUEUE.CANCEL', 'tasks', job.id)),
+                                ('purged', lambda: client.command('QUEUE.PURGE', 'tasks')),
+                                ('skipped', lambda: client.command('QUEUE.SEEK', 'tasks', 'GROUP', 'tasks', 'END'))):
+            job = fail.enqueue()
+            waiting = in_background(job.wait, PATIENCE)
+            wait_for('the wait', lambda: b'flags=b' in client.command('CLIENT LIST'))
+            remove()
+            for status in waiting.result(PATIENCE), job.status():
+                assert (status.state, status.outcome) == ('cancelled', outcome), status
+            with raises(synaxis.JobError, f'was {outcome}') as caught:
+                job.result(0)
+            assert caught.exception.code == 'CANCELLED'
+
+
+def test_the_record_of_an_earlier_job_with_the_same_id_is_not_returned():
+    with application() as (app, client):
+        for offset in range(3):
+            record = '{"task":"old","state":"succeeded","attempts":1,"enqueued_at":1,"started_at":2,"finished_at":3,"result":"old"}'
+            client.cache.set(f'{{tasks}}:task:0:{offset}', record)
+        quiet = app.task(lambda: 'new', name='quiet', result_ttl=0)
+        unrecorded, without_result, cancelled = quiet.enqueue(), app.remote('quiet').enqueue(), app.remote('quiet').enqueue()
+        assert cancelled.cancel()
+        drain(app)
+        for job, state in (unrecorded, 'unknown'), (app.job(without_result.id), 'succeeded'), (app.job(cancelled.id), 'cancelled'):
+            assert (job.status().state, job.status().result, job.wait(PATIENCE).result) == (state, None, None)
+
+
+def test_a_write_that_can_never_fit_fails_its_job():
+    with application(retries=0) as (app, client):
+        runs = []
+
+        @app.task
+        def report():
+            runs.append(1)
+            client.cache.set('report', b'x' * 5_000_000)
+
+        client.command('CONFIG', 'SET', 'maxmemory-db0', '2mb')
+        job = report.enqueue()
+        drain(app)
+        assert (job.status().state, runs) == ('failed', [1])

@@ -20,7 +20,7 @@ def counts(node, topic):
     return lag['ready'], lag['in_flight'], lag['dead']
 
 
-def test_a_failed_command_of_a_commit_is_logged_and_can_raise():
+def test_a_failed_command_of_a_commit_raises_and_leaves_a_dead_letter():
     commands = ('INCR', '{shop}count'), ('HINCRBY', '{shop}balances', 'ann', 250.0)
     outcomes = SimpleQueue()
 
@@ -52,16 +52,18 @@ def test_a_failed_command_of_a_commit_is_logged_and_can_raise():
         payments = client.queue('{shop}payments')
         payments.create(max_deliveries=1)
         for work in with_threads, lambda options: asyncio.run(with_tasks(options)):
-            for options in {}, {'raise_on_error': True}:
+            for options in {}, {'raise_on_error': False}:
                 message_id = payments.publish('payment')
                 with TestCase().assertLogs('synaxis', 'ERROR') as logs:
                     work(options)
                 outcome = outcomes.get_nowait()
-                _, error = outcome.replies if options else outcome
-                text = f'the message {message_id} was acknowledged, but command 2 of its commit (HINCRBY {{shop}}balances) failed: {error}'
+                _, error = outcome if options else outcome.replies
+                text = (f'command 2 (HINCRBY {{shop}}balances) has failed in the commit of the message {message_id}, '
+                        f'which is not delivered again: {error}')
                 assert logs.records[0].getMessage() == text
-                assert not options or (str(outcome), outcome.code) == (text, 'ERR')
-                assert counts(node, payments.topic) == (0, 0, 0)
+                assert options or (str(outcome), outcome.code) == (text, 'ERR')
+                assert str(error) in payments.state(message_id).reason and counts(node, payments.topic) == (0, 0, 1)
+                payments.discard_dead_letters()
         assert client.cache.get('{shop}count') == b'4'
 
 

@@ -1,6 +1,5 @@
 """A backend for Django 6's django.tasks, which adapts it to synaxis.Tasks. docs/tasks.md shows its settings."""
 import builtins
-import contextlib
 import dataclasses
 import functools
 import importlib
@@ -8,6 +7,7 @@ import json
 import os
 import socket
 import sys
+import time
 import traceback
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from datetime import datetime
@@ -29,14 +29,14 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import autodiscover_modules
 
 from .._handling import time_limit_error
-from .._job import ENDED, Failure, Job, JobStatus, to_datetime
+from .._job import Failure, JobStatus, failure_from_reason, status_from, to_datetime
 from .._outcome import Postpone, decisive
 from .._protocol import as_dict, decode
+from .._result import Description
 from .._task import Task
 from .._task_options import TASK_HEADER
-from .._task_run import RunningJob, current_job, utf8_json
+from .._task_run import RunningJob, current_job
 from .._tasks import Tasks
-from .._time import DAY, milliseconds
 
 __all__ = ['Backend']
 
@@ -44,7 +44,7 @@ CALL_HEADER = 'django'  # It has the JSON object of what Task.using() can change
 _STATUS = {'delayed': TaskResultStatus.READY, 'ready': TaskResultStatus.READY, 'retrying': TaskResultStatus.READY,
            'running': TaskResultStatus.RUNNING, 'succeeded': TaskResultStatus.SUCCESSFUL,
            'failed': TaskResultStatus.FAILED, 'cancelled': TaskResultStatus.FAILED}
-_CANCELLED = Failure('JobError', 'the job was cancelled', '')
+_CANCELLED = failure_from_reason(b'synaxis.JobError: the job was cancelled')
 
 _apps: dict[tuple[str, str], '_App'] = {}  # Django creates a backend for each thread, and these share a client.
 _declared: dict[str, DjangoTask] = {}  # by module path
@@ -70,8 +70,8 @@ def _find_declared(name: str) -> DjangoTask | None:
     return found if isinstance(found, DjangoTask) else None
 
 
-def _local(time: datetime | None) -> datetime | None:
-    return time if time is None or settings.USE_TZ else time.astimezone().replace(tzinfo=None)
+def _local(moment: datetime | None) -> datetime | None:
+    return moment if moment is None or settings.USE_TZ else moment.astimezone().replace(tzinfo=None)
 
 
 def _change(result: TaskResult, **fields: object) -> None:
@@ -84,32 +84,6 @@ def _task_error(error: BaseException) -> TaskError:
                      traceback=''.join(traceback.format_exception(error)))
 
 
-class _Job(Job[Any]):
-    """A job that keeps its call when it is cancelled, because a TaskResult needs the task and its arguments."""
-
-    def cancel(self, *, force: bool = False) -> bool:
-        if self.status().state not in ENDED and (call := self.queued_call()):
-            ttl_ms = milliseconds(self._app._defaults.result_ttl or DAY)
-            self._app.client.command('SET', f'{self._key}:call', utf8_json(call), 'PX', ttl_ms, idempotent=True)
-        return super().cancel(force=force)
-
-    def cancelled_call(self) -> dict[str, Any]:
-        call: dict[str, Any] = json.loads(self._app.client.command('GET', f'{self._key}:call', idempotent=True) or '{}')
-        return call
-
-    def queued_call(self) -> dict[str, Any]:
-        """Returns the call in the job's message, or nothing if the queue has no such message."""
-        _, partition, offset = self.id.rsplit(':', 2)
-        for fields in map(as_dict, self._app.client.command('QUEUE.PEEK', self.queue, partition, offset, 'COUNT', 1, idempotent=True)):
-            headers = {name: decode(value) for name, value in as_dict(fields['headers']).items()}
-            with contextlib.suppress(TypeError, ValueError, LookupError):
-                if decode(fields['id']) == self.id:
-                    payload = json.loads(fields['payload'])
-                    return {'task': headers[TASK_HEADER], 'args': payload['args'], 'kwargs': payload.get('kwargs', {}),
-                            'using': json.loads(headers.get(CALL_HEADER, '{}')), 'enqueued_at': fields['timestamp']}
-        return {}
-
-
 class _App(Tasks):
     """The Tasks of one backend, which registers each of Django's tasks when it is first needed."""
 
@@ -120,9 +94,6 @@ class _App(Tasks):
         self._alias, self._queue_names, self._sender = backend.alias, backend.queues, type(backend)
         super().__init__(**options)
         self.around_run(self._with_fresh_connections)
-
-    def job(self, id: str) -> _Job:
-        return _Job(self, id)
 
     def discover(self) -> None:
         autodiscover_modules('tasks')
@@ -150,8 +121,8 @@ class _App(Tasks):
         run_after = using.get('run_after') and datetime.fromisoformat(using['run_after'])
         task = task.using(backend=self._alias, priority=using.get('priority'), queue_name=using.get('queue_name'),
                           run_after=run_after)
-        errors = [TaskError(exception_class_path=_class_path(status.error, call),
-                            traceback=status.error.traceback or str(status.error))] if status.error else []
+        errors = [TaskError(exception_class_path=_class_path(status.error),
+                            traceback=status.error.traceback)] if status.error else []
         result = TaskResult(task=task, id=status.id, status=_STATUS[status.state], enqueued_at=_local(status.enqueued_at),
                             started_at=_local(status.started_at), last_attempted_at=_local(status.started_at),
                             finished_at=_local(status.finished_at), args=call['args'], kwargs=call.get('kwargs', {}),
@@ -166,6 +137,9 @@ class _App(Tasks):
     def _find(self, name: str) -> Task[Any, Any] | None:
         return self._tasks.get(name) or (self.register(task) if (task := _find_declared(name)) else None)
 
+    def _scope_of(self, kind: type[BaseException]) -> str:
+        return f'{kind.__module__}.{kind.__qualname__}'.removeprefix('builtins.').removesuffix(kind.__name__)
+
     @staticmethod
     def _with_fresh_connections(job: RunningJob) -> Iterator[None]:
         """Treats a job as Django treats a request."""
@@ -179,12 +153,10 @@ class _App(Tasks):
     def _execute(self, task: DjangoTask, /, *args: Any, **kwargs: Any) -> Any:
         """Runs one attempt on the job's thread, and sends Django's signals."""
         job = current_job()
-        call = job._details[CALL_HEADER] = {'args': normalize_json(args), 'kwargs': normalize_json(kwargs),
-                                            'using': json.loads(job.headers.get(CALL_HEADER, '{}')),
-                                            'worker': f'{socket.gethostname()}/{os.getpid()}'}
+        call = {'args': normalize_json(args), 'kwargs': normalize_json(kwargs), 'using': json.loads(job.headers.get(CALL_HEADER, '{}'))}
         status = JobStatus(job.id, 'running', job.attempt, enqueued_at=to_datetime(job._fields['timestamp']),
-                           started_at=to_datetime(job._started_at))
-        result = self.result_of(task, status, call, str(call['worker']))
+                           started_at=to_datetime(int(time.time() * 1000)))
+        result = self.result_of(task, status, call, f'{socket.gethostname()}/{os.getpid()}')
         task_started.send(self._sender, task_result=result)
         try:
             args = (TaskContext(task_result=result), *args) if task.takes_context else args
@@ -195,7 +167,6 @@ class _App(Tasks):
             value, job._is_final = normalize_json(value), False
         except BaseException as error:
             result.errors.append(_task_error(error))
-            call['error'] = [type(error).__name__, result.errors[-1].exception_class_path]
             if not isinstance(decisive(error), Postpone) and job._retry_delay(decisive(error)) is None:
                 _change(result, status=TaskResultStatus.FAILED, finished_at=timezone.now())
                 task_finished.send_robust(self._sender, task_result=result)
@@ -218,14 +189,24 @@ def _await(job: RunningJob, function: Callable[..., Awaitable[object]], args: An
     return run_on_loop(call(), job._delivery)
 
 
-def _class_path(error: Failure, call: Mapping[str, Any]) -> str:
-    """Returns the path of an error's class, or of Exception if only its text is known."""
-    name, path = call.get('error') or ('', '')
-    if error.type and error.type == name:
-        return str(path)
-    name = error.type or error.message.partition(':')[0]
-    known = getattr(builtins, name, None)
-    return f'builtins.{name}' if isinstance(known, type) and issubclass(known, BaseException) else 'builtins.Exception'
+def _class_path(error: Failure) -> str:
+    """Returns the path of an error's class, or of Exception if only its name or its text is known."""
+    if error.type and (path := error.traceback.partition(':')[0]) != error.type:
+        return path
+    known = getattr(builtins, error.type, None)
+    return f'builtins.{error.type}' if isinstance(known, type) and issubclass(known, BaseException) else 'builtins.Exception'
+
+
+def _call_in(description: Description) -> dict[str, Any]:
+    """Returns the task, the arguments and the choices of Task.using() in a job's message, or nothing."""
+    if record := description.get('record'):
+        return {'task': record['task'], **record.get(CALL_HEADER, {})}
+    try:
+        headers, payload = as_dict(description['headers']), json.loads(description['payload'])
+        return {'task': decode(headers[TASK_HEADER]), 'args': payload['args'], 'kwargs': payload.get('kwargs', {}),
+                'using': json.loads(headers.get(CALL_HEADER, '{}')), 'worker': decode(description['consumer'] or b'')}
+    except (TypeError, ValueError, LookupError):
+        return {}
 
 
 class Backend(BaseTaskBackend):
@@ -254,25 +235,18 @@ class Backend(BaseTaskBackend):
         self._prepared(task).chain(*normalize_json(args), **normalize_json(kwargs))
 
     def get_result(self, result_id: str) -> TaskResult:
-        """Raises TaskResultDoesNotExist also for a job whose outcome has expired. A cancelled job has failed."""
+        """Raises TaskResultDoesNotExist also for a job that was purged, or whose outcome has expired. A cancelled job has failed."""
         try:
             job = self.app.job(str(result_id))
         except ValueError:
             raise TaskResultDoesNotExist(result_id) from None
-        status, record = job._read()
-        call: dict[str, Any] = {}
-        if CALL_HEADER not in record and status.state not in ('cancelled', 'unknown') and not (call := job.queued_call()):
-            status, record = job._read()  # The job has left the queue since the first reading.
+        description = job._with_old_record(job._describe('PAYLOAD'))
+        status, call = status_from(job.id, description), _call_in(description)
         if status.state == 'cancelled':
-            call = {**job.cancelled_call(), 'error': [_CANCELLED.type, 'synaxis.JobError']}
             status = dataclasses.replace(status, error=_CANCELLED)
-        if name := call.get('task'):
-            status = dataclasses.replace(status, enqueued_at=to_datetime(call['enqueued_at']))
-        else:
-            name, call = record.get('task'), record.get(CALL_HEADER, {})
-        if name and not _find_declared(name):
+        if 'args' in call and not _find_declared(call['task']):
             self.app.discover()
-        if not (name and call and (task := _find_declared(name))):
+        if not (status.state in _STATUS and 'args' in call and (task := _find_declared(call['task']))):
             raise TaskResultDoesNotExist(result_id)
         return self.app.result_of(task, status, call, call.get('worker', ''))
 

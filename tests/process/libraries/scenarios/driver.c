@@ -10,8 +10,9 @@
 
 enum { FIELDS_MAX = 16, LIST_MAX = 4096, CALLS_MAX = 1 << 18, HOUR_MS = 3600000 };
 
-static const char *const STATUS[] = {"OK",     "NOT_FOUND", "LOCKED",  "LOCK_LOST",    "UNAVAILABLE", "UNKNOWN",
-                                     "DENIED", "REFUSED",   "INVALID", "NO_RESOURCES", "STOPPED",     "LOAD_FAILED"};
+static const char *const STATUS[] = {"OK",      "NOT_FOUND",   "LOCKED",  "LOCK_LOST", "UNAVAILABLE",
+                                     "UNKNOWN", "DENIED",      "REFUSED", "INVALID",   "NO_RESOURCES",
+                                     "STOPPED", "LOAD_FAILED", "PARTIAL"};
 
 struct call {
     char *fields[FIELDS_MAX + 1]; /* the ID, the function and the options */

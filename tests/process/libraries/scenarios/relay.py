@@ -70,7 +70,7 @@ class Relay:
         self.port, self._node = listener.getsockname()[1], node
         self._requests, self._replies, self._log, self._open = {}, {}, [], threading.Event()
         self._open.set()
-        self._refusals, self._stalls, self._pipelines = {}, {}, []
+        self._refusals, self._stalls, self._pipelines, self._errors = {}, {}, [], []
         self.before_request = lambda name: None  # A scenario may replace this, to act before each command is passed on.
         self._disconnecting = threading.Lock()
         start(self._accept, listener)
@@ -120,6 +120,10 @@ class Relay:
     def sent(self, command):
         """Returns the arguments of each such command that the client has sent."""
         return [text(arguments) for name, arguments in list(self._log) if name == command]
+
+    def refusals(self, command, name):
+        """Returns how often the node has answered such a command about this topic or key with an error."""
+        return self._errors.count((command, name))
 
     def _accept(self, listener):
         while True:
@@ -187,4 +191,5 @@ class Relay:
                     self._open.wait()
                     with contextlib.suppress(OSError):  # A held request is answered after its client has gone.
                         client.sendall(reply)
+                    self._errors += names if reply.startswith(b'-') else []
             disconnect(client)
