@@ -9,6 +9,7 @@
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_fence.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 #include "nodes/queue_node/machine/topics.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/hash.h"
@@ -121,11 +122,11 @@ static void on_appended(struct entry_of *e, const struct queue_appended *a, cons
 }
 
 /* A small stream that outgrows its limit passes its earlier messages to the message store, ahead of the new one at
- * `offset`. The model's topics are never small streams. */
+ * `offset`. Records of outcomes can precede it too. The model's topics have neither. */
 static bool is_spilled(struct sim *s, const struct queue_appended *a, uint64_t offset)
 {
     uint32_t number;
-    return a->offset < offset && model_topic_of(s, a->topic, &number) == NULL;
+    return (a->offset < offset || a->partition >= OUTCOME_PARTITIONS) && model_topic_of(s, a->topic, &number) == NULL;
 }
 
 static void on_publish(struct entry_of *e, struct reader *r, struct reader *reply, const struct queue_out *out)
@@ -143,6 +144,9 @@ static void on_publish(struct entry_of *e, struct reader *r, struct reader *repl
         if (st == PUBLISH_OK && k < out->n_appended) {
             on_appended(e, &out->appended[k++], &it);
         }
+    }
+    while (k < out->n_appended && out->appended[k].partition >= OUTCOME_PARTITIONS) { /* RETENTION has made outcomes. */
+        k++;
     }
     if (!r->ok || !reply->ok || said != n || k != out->n_appended) {
         sim_fail(e->s, "Q1: a batch of %u messages was answered for %u, %u of %u stored", n, said, k, out->n_appended);
@@ -340,6 +344,7 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
         x->deadline_ms = e->time_ms + it->delay_ms;
         e->s->queue->due_ms[e->group] = 0;
     } else if (it->mode == NACK_FATAL) {
+        x->ending = ENDING_FAILED;
         model_die(pos, x);
     } else if (it->mode == NACK_FAIL) {
         x->ending = ENDING_FAILED;
@@ -359,7 +364,8 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
     }
 }
 
-/* Q6: accepted if and only if it is the newest delivery and its time is not over. */
+/* Q6: accepted if and only if it is the newest delivery and its time is not over. With FEATURE_LATE_ACKS, the newest delivery can
+ * also acknowledge a message that waits or is dead after a timeout. */
 static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply)
 {
     struct queue_settle q;
@@ -379,7 +385,9 @@ static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply
         }
         struct model_position *pos = &p->positions[group];
         struct model_pend *x = model_pend(pos, it.receipt.offset);
-        bool ok = x->state == MODEL_OUT && x->delivery == it.receipt.delivery && x->generation == it.receipt.generation;
+        bool is_late = e->rules >= FEATURE_LATE_ACKS && it.kind == SETTLE_ACK && x->ending == ENDING_TIMEOUT &&
+                       (x->state == MODEL_FREE || x->state == MODEL_DEAD);
+        bool ok = (x->state == MODEL_OUT || is_late) && x->delivery == it.receipt.delivery && x->generation == it.receipt.generation;
         TRACE(e->s, "group %u index %llu: %s:%u:%llu g%u delivery %llu settle %u.%u: %u", e->group, (unsigned long long)e->index, t->name,
               it.receipt.partition, (unsigned long long)it.receipt.offset, group, (unsigned long long)it.receipt.delivery, it.kind, it.mode, st);
         if (ok != (st == SETTLE_OK)) {

@@ -6,6 +6,7 @@
  * - RP-stored. All commands agree on which messages are stored.
  * - RP-publish, RP-order, RP-waiters. Publishes, first deliveries and waiters keep their order.
  * - RP-delivery, RP-receipt. Only a ready message is delivered, and old receipts are stale.
+ * - RP-seek. QUEUE.SEEK skips the messages that the manual names, and no others.
  * - RP-dead. Listing, paging, redriving and discarding dead letters use the same order.
  * - RP-served. An expected reply or delivery arrives within 5 s. */
 #include "replies/episode.h"

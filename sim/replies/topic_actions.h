@@ -38,7 +38,7 @@ topic_action act_postpone;
 topic_action act_wait_for_slot;
 /* Pipelines an acknowledgement behind a blocked QUEUE.CONSUME, which it must overtake. */
 topic_action act_settle_behind_wait;
-/* Tries to settle with stale receipts. */
+/* Tries to settle with stale receipts, and acknowledges with some that have only timed out. */
 topic_action act_settle_stale;
 /* Removes all consumers with QUEUE.LEAVE. */
 topic_action act_leave;
@@ -76,7 +76,7 @@ topic_action act_purge;
 
 /* --- States (topic_states.c) */
 
-/* Checks QUEUE.STATE for every message, and QUEUE.SCAN for one state. */
+/* Checks QUEUE.STATE for every message, QUEUE.SCAN for one state, and QUEUE.DESCRIBE for one message. */
 topic_action act_look_up;
 
 #endif

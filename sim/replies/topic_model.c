@@ -1,6 +1,8 @@
 /* Implements topic_model.h. The labels are those of docs/internals/simulator.md, "Replies". */
 #include "replies/topic_model.h"
 
+#include "utils/compare.h"
+
 #include <stdio.h>
 
 /* --- State */
@@ -227,12 +229,23 @@ void topic_on_consumed(struct topic_model *t, uint32_t group, uint32_t consumer,
         struct progress *p = &m->groups[group];
         *p = (struct progress){.state = PROGRESS_IN_FLIGHT,
                                .was_delivered = true,
+                               .has_timed_out = p->has_timed_out && p->deliveries > 0,
                                .deliveries = p->deliveries + 1,
                                .consumer = consumer,
                                .round = p->was_delivered ? p->round : t->round,
                                .place = i};
         reply_copy(reply_field(element, "receipt"), p->receipt, sizeof p->receipt);
+        uint64_t *received = &t->groups[group].received_min[m->partition];
+        *received = max_u64(*received, m->offset + 1);
         t->episode->sim->r->deliveries++;
+    }
+}
+
+void topic_on_offered(struct topic_model *t, uint32_t group)
+{
+    memcpy(t->groups[group].received_max, t->ends, sizeof t->ends);
+    stored_each (m, t) {
+        m->was_offered = m->groups[group].was_offered = true;
     }
 }
 

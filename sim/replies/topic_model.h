@@ -25,7 +25,10 @@ enum progress_state { PROGRESS_WAITING, PROGRESS_IN_FLIGHT, PROGRESS_DEAD, PROGR
 struct progress {
     enum progress_state state;
     bool was_delivered;
-    bool was_passed; /* A later message went first, which only a fault that cost this one a delivery explains. */
+    bool was_passed;    /* A later message went first, which only a fault that cost this one a delivery explains. */
+    bool has_timed_out; /* Its last counted delivery has timed out, so its newest receipt can still acknowledge it. */
+    /* Consumers have asked since it last began to wait, so it may have been claimed and given back unseen. */
+    bool was_offered;
     uint32_t deliveries, consumer;
     uint64_t retry_us; /* The earliest time of the next delivery. */
     /* The round of overlapping QUEUE.CONSUME commands that first delivered the message, and its index in the reply. */
@@ -36,6 +39,8 @@ struct progress {
 struct topic_message {
     bool is_stored;
     bool begins_pipeline;
+    bool was_offered; /* Some consumer group may have received it. */
+    bool may_be_held; /* It has outlived a change of MAXAGE or a consumer group, and may since count as delayed. */
     bool died_without_max_age; /* It was a dead letter when the topic got its MAXAGE. */
     uint32_t key;              /* From 1, or 0 if the message has none. */
     uint32_t priority, padding, partition;
@@ -57,6 +62,8 @@ struct topic_group {
     bool was_joined;    /* It has had a member, which one that QUEUE.SEEK created has not. */
     char stale[TOPIC_STALE_RECEIPTS][RECEIPT_SIZE]; /* A ring of the receipts that became stale last. */
     uint32_t n_stale;
+    /* These bound the offset after the last message that the consumer group has received from each partition. */
+    uint64_t received_min[TOPIC_PARTITIONS], received_max[TOPIC_PARTITIONS];
 };
 
 struct topic_model {
@@ -118,6 +125,8 @@ void topic_on_published(struct topic_model *t, struct topic_message *m, slice_t 
 struct topic_message *topic_identify(struct topic_model *t, slice_t element);
 /* Checks and records the reply to a QUEUE.CONSUME of the current round. */
 void topic_on_consumed(struct topic_model *t, uint32_t group, uint32_t consumer, slice_t reply);
+/* Notes that consumers have asked for messages, and so may have claimed any of them. */
+void topic_on_offered(struct topic_model *t, uint32_t group);
 /* Checks the order of the round's deliveries, once all its replies are recorded. */
 void topic_check_round(struct topic_model *t, uint32_t group);
 /* Returns the reply to QUEUE.LAG once only those messages are in flight that consumers hold. Others may still be on

@@ -1,6 +1,8 @@
 /* Implements the actions of operators (topic_actions.h). */
 #include "replies/topic_actions.h"
 
+#include "utils/compare.h"
+
 #include <stdio.h>
 
 enum { PAGE_MAX = 6 };
@@ -16,6 +18,14 @@ static void remove_all(struct topic_model *t)
     stored_each (m, t) {
         topic_remove(t, m);
     }
+}
+
+static void forget_group(struct topic_group *g)
+{
+    g->exists = g->was_joined = g->is_paused = false;
+    g->resume_us = 0;
+    g->limits = (struct topic_limits){0};
+    memset(g->received_min, 0, sizeof g->received_min);
 }
 
 /* --- The topic */
@@ -44,9 +54,7 @@ void act_recreate(struct topic_model *t, uint32_t group)
     t->is_split = false;
     memset(t->ends, 0, sizeof t->ends);
     for (struct topic_group *g = t->groups; g < t->groups + TOPIC_GROUPS; g++) {
-        g->exists = g->was_joined = g->is_paused = false;
-        g->resume_us = 0;
-        g->limits = (struct topic_limits){0};
+        forget_group(g);
     }
     expect_reply(e, episode_call(e, topic_connection(t), "QUEUE.DELETE %s", e->name), "+OK");
     t->partitions = episode_draw(e, 2) ? t->partitions : 1 + episode_draw(e, TOPIC_PARTITIONS);
@@ -60,6 +68,7 @@ void act_alter(struct topic_model *t, uint32_t group)
     t->has_max_age = !t->has_max_age;
     stored_each (m, t) {
         m->died_without_max_age = false;
+        m->may_be_held = true;
         for (uint32_t i = 0; i < TOPIC_GROUPS; i++) {
             m->died_without_max_age |= m->groups[i].state == PROGRESS_DEAD;
         }
@@ -178,22 +187,97 @@ static void note_replayed_dead(struct topic_model *t, uint32_t group, const stru
     }
 }
 
+/* Bounds of the offset of a target in one partition. A time may fall anywhere between two stored messages. */
+struct seek_place {
+    uint64_t min, max;
+};
+
+static struct seek_place place_of(struct topic_model *t, const struct seek_target *to, uint32_t partition)
+{
+    uint64_t offset = min_u64(to->offset, t->ends[partition]);
+    struct seek_place place = {offset, to->timestamp == 0 ? offset : t->ends[partition]};
+    stored_each (m, t) {
+        if (m->partition == partition && to->timestamp != 0 && reaches_target(to, m)) {
+            place.max = min_u64(place.max, m->offset);
+        } else if (m->partition == partition && to->timestamp != 0) {
+            place.min = m->offset + 1;
+        }
+    }
+    return place;
+}
+
+enum seek_effect { SEEK_IGNORES, SEEK_SPARES, SEEK_SKIPS, SEEK_MAY_SKIP };
+
+/* Returns what a seek does to an unfinished message before its target. A claim that was given back unseen counts as a
+ * delivery, so the model cannot always know. */
+static enum seek_effect effect_on(struct topic_model *t, const struct seek_target *to, const struct topic_message *m,
+                                  uint32_t group)
+{
+    const struct topic_group *g = &t->groups[group];
+    const struct progress *p = &m->groups[group];
+    struct seek_place place = place_of(t, to, m->partition);
+    if (to->offset == UINT64_MAX || !g->exists) {
+        return SEEK_SKIPS;
+    }
+    /* Once a delayed message has been delivered, a replay of it is like any other. */
+    bool is_delayed = m->due_us == NEVER_US || (m->due_us != 0 && !m->was_offered);
+    if (p->was_delivered || is_delayed || place.max < g->received_min[m->partition]) {
+        return SEEK_SPARES;
+    }
+    bool is_forward = place.min >= g->received_max[m->partition];
+    return is_forward && !p->was_offered && m->due_us == 0 && !m->may_be_held && episode_healthy(t->episode)
+               ? SEEK_SKIPS
+               : SEEK_MAY_SKIP;
+}
+
+/* Compares the seek's effects, by the messages' indexes, with QUEUE.STATE, and learns those that were in doubt. */
+static void check_effects(struct topic_model *t, uint32_t group, const enum seek_effect *effects)
+{
+    struct episode *e = t->episode;
+    stored_each (m, t) {
+        enum seek_effect effect = effects[m - t->messages];
+        if (effect == SEEK_IGNORES) {
+            continue;
+        }
+        slice_t rows = episode_retry(e, CONTROL, "QUEUE.STATE %s GROUP g%u ID %s", e->name, group, m->id);
+        bool is_skipped = slice_eq(reply_text(reply_field(reply_element(rows, 0), "state")), SLICE_LIT("finished"));
+        if (expect(e, effect != (is_skipped ? SEEK_SPARES : SEEK_SKIPS), "RP-seek: %s is wrongly %s", m->id,
+                   is_skipped ? "skipped" : "spared") &&
+            effect == SEEK_MAY_SKIP && !is_skipped) {
+            topic_move(t, m, group, PROGRESS_WAITING);
+        }
+    }
+}
+
 void act_seek(struct topic_model *t, uint32_t group)
 {
     struct episode *e = t->episode;
+    struct topic_group *g = &t->groups[group];
     struct seek_target to = draw_target(t, group);
+    enum seek_effect effects[TOPIC_MESSAGES] = {0};
     stored_each (m, t) {
-        if (m->groups[group].state == PROGRESS_DEAD || !covers_partition(&to, m)) {
+        enum progress_state state = m->groups[group].state;
+        if (state == PROGRESS_DEAD || !covers_partition(&to, m)) {
             continue;
         }
         if (reaches_target(&to, m)) {
             topic_rewind(t, m, group);
-        } else {
+        } else if (state != PROGRESS_FINISHED) {
+            effects[m - t->messages] = effect_on(t, &to, m, group);
+        }
+        if (effects[m - t->messages] >= SEEK_SKIPS) {
             topic_move(t, m, group, PROGRESS_FINISHED);
         }
     }
-    t->groups[group].exists = true;
+    for (uint32_t partition = 0; partition < t->partitions; partition++) {
+        if (to.partition == TOPIC_PARTITIONS || to.partition == partition) {
+            g->received_min[partition] = 0;
+            g->received_max[partition] = max_u64(g->received_max[partition], place_of(t, &to, partition).max);
+        }
+    }
+    g->exists = true;
     expect_reply(e, episode_call(e, topic_connection(t), "QUEUE.SEEK %s GROUP g%u %s", e->name, group, to.text), "+OK");
+    check_effects(t, group, effects);
     note_replayed_dead(t, group, &to);
 }
 
@@ -209,10 +293,9 @@ void act_switch_group(struct topic_model *t, uint32_t group)
     expect_integer(e, episode_call(e, topic_connection(t), "QUEUE.FORGET %s GROUP g%u", e->name, group), 1);
     stored_each (m, t) {
         topic_rewind(t, m, group);
+        m->may_be_held = true;
     }
-    g->exists = g->was_joined = g->is_paused = false;
-    g->resume_us = 0;
-    g->limits = (struct topic_limits){0};
+    forget_group(g);
     g->is_shared = episode_draw(e, 2);
 }
 

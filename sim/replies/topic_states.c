@@ -172,6 +172,22 @@ static void scan(struct topic_model *t, uint32_t group, enum state state, bool *
     } while (strcmp(cursor, "0") != 0 && expect(e, ++pages <= t->count + t->partitions, "RP-scan: it does not end"));
 }
 
+/* QUEUE.DESCRIBE must agree with the model too, and QUEUE.WAIT must return a message that is gone. */
+static void describe(struct topic_model *t, const struct topic_message *m, uint32_t group)
+{
+    struct episode *e = t->episode;
+    /* It differs from QUEUE.STATE in that a message in flight keeps its last error. */
+    if (group != ALL_GROUPS && m->groups[group].state != PROGRESS_IN_FLIGHT) {
+        slice_t row =
+            episode_retry(e, topic_connection(t), "QUEUE.DESCRIBE %s %s%s", e->name, m->id, GROUP_OPTIONS[group]);
+        check_row(t, m, group, row);
+    }
+    if (!m->is_stored) {
+        slice_t rows = episode_retry(e, topic_connection(t), "QUEUE.WAIT 0 %s %s", e->name, m->id);
+        check_row(t, m, ALL_GROUPS, reply_element(rows, 0));
+    }
+}
+
 void act_look_up(struct topic_model *t, uint32_t group)
 {
     static const enum state LISTABLE[] = {DELAYED, DEAD, BLOCKED, IN_FLIGHT, RETRYING};
@@ -186,5 +202,8 @@ void act_look_up(struct topic_model *t, uint32_t group)
     for (uint32_t i = t->first; i < t->count; i++) {
         expect(e, is_listed[i] || before[i] != state || after[i] != state, "RP-scan: %s is %s, but is not listed",
                t->messages[i].id, NAMES[state]);
+    }
+    if (t->count > t->first) {
+        describe(t, &t->messages[t->first + episode_draw(e, t->count - t->first)], group);
     }
 }

@@ -109,6 +109,7 @@ static void receive_round(struct topic_model *t, uint32_t group, uint32_t consum
         expect(e, reply_count(reply) <= count, "RP-result: expected at most %u messages", count);
         topic_on_consumed(t, group, i, reply);
     }
+    topic_on_offered(t, group);
     topic_check_round(t, group);
     note_joined(t, group);
 }
@@ -197,6 +198,10 @@ static void send_settlement(struct episode *e, uint32_t connection, uint32_t gro
 
 static void apply_settlement(struct topic_model *t, struct topic_message *m, uint32_t group, enum settlement how)
 {
+    if (how != EXTEND && how != NACK_SILENT) {
+        m->groups[group].has_timed_out = how == EXPIRE;
+    }
+    m->groups[group].was_offered = t->blocked > 0;
     if (how == ACK || how == NACK_FATAL) {
         topic_move(t, m, group, how == ACK ? PROGRESS_FINISHED : PROGRESS_DEAD);
     } else if (how != EXTEND) {
@@ -297,9 +302,38 @@ void act_settle_behind_wait(struct topic_model *t, uint32_t group)
             apply_settlement(t, m, group, ACK);
             topic_settled_lag(t, group);
             expect_unblocked(e, 0, "*0");
+            topic_on_offered(t, group);
             expect_integer(e, episode_receive(e, 0), 1);
             return;
         }
+    }
+}
+
+/* Returns the message that has timed out, and whose newest receipt this is, or NULL. */
+static struct topic_message *find_timed_out(struct topic_model *t, uint32_t group, const char *receipt)
+{
+    stored_each (m, t) {
+        const struct progress *p = &m->groups[group];
+        if (p->has_timed_out && p->state != PROGRESS_FINISHED && strcmp(p->receipt, receipt) == 0) {
+            return m;
+        }
+    }
+    return NULL;
+}
+
+static void acknowledge_late(struct topic_model *t, struct topic_message *m, uint32_t group)
+{
+    struct episode *e = t->episode;
+    struct progress *p = &m->groups[group];
+    send_settlement(e, CONTROL, group, p->receipt, ACK);
+    slice_t reply = episode_receive(e, CONTROL);
+    if (reply_begins(reply, "-STALERECEIPT")) {
+        expect_if_healthy(e, p->was_offered, "RP-receipt: %s cannot acknowledge before the next delivery", p->receipt);
+        p->has_timed_out = false;
+    } else {
+        expect_integer(e, reply, 1);
+        topic_move(t, m, group, PROGRESS_FINISHED);
+        topic_remove_finished(t);
     }
 }
 
@@ -310,11 +344,19 @@ void act_settle_stale(struct topic_model *t, uint32_t group)
     uint32_t connection = episode_draw(e, EPISODE_CONNECTIONS);
     uint32_t count = !g->exists ? 0 : g->n_stale < TOPIC_STALE_RECEIPTS ? g->n_stale : TOPIC_STALE_RECEIPTS;
     for (uint32_t i = 0; i < count; i++) {
-        send_settlement(e, connection, group, g->stale[i], episode_draw(e, SETTLEMENTS));
+        enum settlement how = episode_draw(e, SETTLEMENTS);
+        bool is_late = how == ACK && find_timed_out(t, group, g->stale[i]) != NULL;
+        send_settlement(e, connection, group, g->stale[i], is_late ? EXTEND : how);
     }
     for (uint32_t i = 0; i < count; i++) {
         expect(e, reply_begins(episode_receive(e, connection), "-STALERECEIPT"),
                "RP-receipt: the old receipt %s is not stale", g->stale[i]);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct topic_message *m = find_timed_out(t, group, g->stale[i]);
+        if (m != NULL && episode_draw(e, 2)) {
+            acknowledge_late(t, m, group);
+        }
     }
 }
 
