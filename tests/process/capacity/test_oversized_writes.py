@@ -60,6 +60,7 @@ def test_a_quota_for_keys() -> None:
         assert status == 507 and NEVER in str(body), body
 
 
+@traits(pbft=False)
 def test_the_memory_of_the_nodes_through_a_gateway() -> None:
     needs_one_program('refusals say whether they are permanent', since=13)
     with behind_gateways(members=1, env={'CACHE_MEMORY': '2mb'}) as (cluster, gateway):

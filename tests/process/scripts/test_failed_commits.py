@@ -119,7 +119,7 @@ def test_over_http() -> None:
         assert states(client, ids)[0][0] == 'dead'
 
 
-@traits(tier='extended')
+@traits(tier='extended', pbft=False)
 def test_through_a_gateway_and_on_every_replica() -> None:
     with behind_gateways() as (cluster, gateway):
         client = prepare(gateway.client(proto=3))
