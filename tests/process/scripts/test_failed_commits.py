@@ -77,9 +77,34 @@ def test_a_transaction_without_a_failure_acknowledges() -> None:
     with connected() as (_, client):
         ids, ack = deliver(client, 2)
         repeat = ('QUEUE.PUBLISH', 'other', 'x', 'ID', 'same')
-        first, second, *_ = together(client, (*ack, ack[-1]), ack, repeat, repeat, ('GET', 'missing'))
+        unique = ('QUEUE.PUBLISH', 'other', 'x', 'UNIQUE', 'same')
+        first, second, *_ = together(client, (*ack, ack[-1]), ack, repeat, repeat, unique, unique, ('GET', 'missing'))
         assert (first, second.word) == (2, 'STALERECEIPT')
         assert states(client, ids) == [('finished', None)] * 2
+
+
+def test_an_early_acknowledgement() -> None:
+    with connected() as (_, client):
+        ids, ack = deliver(client)
+        assert together(client, (*ack, 'EARLY'), NOT_A_NUMBER)[0].word == 'DEADLETTER' and states(client, ids)[0][0] == 'dead'
+        expect_error('STALERECEIPT', client.cmd, *ack)
+
+        ids, ack = deliver(client)
+        assert together(client, (*ack, 'EARLY'), ('QUEUE.EXTEND', *ack[1:], 3_600_000)) == [1, 1]
+        assert together(client, (*ack, 'RESULT', 1), NOT_A_NUMBER)[0].word == 'DEADLETTER' and states(client, ids)[0][0] == 'dead'
+
+
+def test_a_receipt_that_has_timed_out() -> None:
+    with connected() as (_, client):
+        for options, state in (('BACKOFF', 0), 'ready'), (('BACKOFF', 3_600_000), 'retrying'), (('MAXDELIVER', 1), 'dead'):
+            client.cmd('QUEUE.ALTER', 'jobs', *options)
+            ids, ack = deliver(client)
+            client.cmd('QUEUE.EXTEND', *ack[1:], 1)
+            wait_for('the timeout', lambda ids=ids, state=state: states(client, ids)[0][0] == state)
+            error, reply = together(client, NOT_A_NUMBER, ack)
+            assert reply.word == 'DEADLETTER' and states(client, ids) == [('dead', f'the commit failed: {error.text}')]
+            expect_error('STALERECEIPT', client.cmd, *ack)
+        assert len(dead(client, 'jobs')) == 3
 
 
 def test_a_script_that_fails_after_its_acknowledgement() -> None:

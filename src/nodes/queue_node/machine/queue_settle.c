@@ -185,6 +185,23 @@ const struct pend *queue_settles(const struct queue_sm *sm, const struct topic *
     return r != NULL && (it->kind == SETTLE_ACK || r->state == PEND_IN_FLIGHT) ? r : NULL;
 }
 
+/* Makes a dead letter of a message whose acknowledgement is part of a failed transaction. A timeout may have done that already. */
+static void fail_commit(struct queue_sm *sm, struct pend *r, slice_t reason)
+{
+    queue_snap_pend(sm, r);
+    r->ending = ENDING_FAILED; /* The receipt cannot acknowledge it any more. */
+    if (r->job != NULL) {
+        r->job->is_acknowledged = false;
+    }
+    if (r->state == PEND_DEAD) {
+        uint64_t died = r->note->wall_ms;
+        pend_leave(sm, r);
+        pend_set_dead(sm, r, died, reason);
+    } else {
+        pend_die(sm, r, reason);
+    }
+}
+
 static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it,
                                      struct returned_range *range)
 {
@@ -199,7 +216,9 @@ static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t,
         return SETTLE_STALE;
     }
     queue_snap_touch(sm, p);
-    if (it->kind == SETTLE_ACK && it->is_early && r->state == PEND_IN_FLIGHT && !t->config.stream) {
+    if (it->kind == SETTLE_ACK && it->mode == NACK_FATAL && sm->cluster_version >= FEATURE_FAILED_COMMITS) {
+        fail_commit(sm, r, it->reason);
+    } else if (it->kind == SETTLE_ACK && it->is_early && r->state == PEND_IN_FLIGHT && !t->config.stream) {
         job_acknowledge_early(sm, r);
     } else if (it->kind == SETTLE_ACK) {
         pend_acknowledge(sm, r, it);

@@ -132,7 +132,7 @@ struct receipt {
 
 struct settle_item {
     enum settle_kind kind;
-    enum nack_mode mode;
+    enum nack_mode mode;   /* An ACK with NACK_FATAL belongs to a failed transaction, and makes a dead letter. */
     bool by_id;            /* XACK: `id` names it instead of the receipt, and no delivery number is compared */
     struct receipt receipt;
     struct stream_id id;

@@ -56,7 +56,7 @@ bool held_acks_add(struct execution *x, slice_t op, struct buf *out)
         struct settle_item it;
         bool settles = queue_get_settle_item(&items, x->env.version, &it) && !is_ended(x, delivery_hash(&s, &it)) &&
                        queue_settles(x->env.queue, t, s.settle.group, &it) != NULL;
-        if (settles) {
+        if (settles && !it.is_early) {
             offset_set_add(&x->held_deliveries, delivery_hash(&s, &it));
         }
         buf_put_u8(out, settles ? SETTLE_OK : SETTLE_STALE);
@@ -79,7 +79,7 @@ static void put_queue_error(const struct execution *x, slice_t op, slice_t resul
         while (error->len == 0 && queue_get_item(&r, &it) && publish_row_get(&rows, &row)) {
             const struct topic *t = topic_live(x->env.queue, it.topic);
             uint8_t status = row.status & ~PUBLISH_UNCONFIRMED;
-            if (status != PUBLISH_OK && status != PUBLISH_DUPLICATE) {
+            if (status != PUBLISH_OK && status != PUBLISH_DUPLICATE && status != PUBLISH_MERGED) {
                 put_publish_refusal(error, x->env.version, status, t != NULL ? topic_name(t) : SLICE_LIT(""),
                                     row.offset, &it);
             }
@@ -135,11 +135,12 @@ static void put_failed(const struct execution *x, slice_t op, slice_t reason, st
     queue_put_settle(out, s.settle.topic, s.settle.group, s.settle.n);
     struct reader items = reader_of(s.settle.items);
     for (struct settle_item it; queue_get_settle_item(&items, x->env.version, &it);) {
-        struct settle_item failed = {.kind = SETTLE_NACK,
+        struct settle_item failed = {.kind = SETTLE_ACK,
                                      .mode = NACK_FATAL,
                                      .receipt = it.receipt,
                                      .delay_ms = SETTLE_DELAY_DEFAULT,
-                                     .reason = reason};
+                                     .reason = reason,
+                                     .is_early = it.is_early};
         queue_put_settle_item(out, it.kind == SETTLE_ACK ? &failed : &it);
     }
 }
