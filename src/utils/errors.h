@@ -104,7 +104,8 @@
       "Use the mode with which the consumer group was created, or choose another consumer group.")                     \
     X(NOGROUP, 404,                                                                                                    \
       "The consumer group or the stream does not exist.",                                                              \
-      "XGROUP CREATE stream group $ MKSTREAM creates both. QUEUE.CONSUME creates its consumer group automatically.")   \
+      "Check the name. QUEUE.CONSUME and QUEUE.SEEK create a topic's consumer group, and XGROUP CREATE stream group "  \
+      "$ MKSTREAM creates a stream with one.")                                                                         \
     X(BUSYGROUP, 409, "The consumer group already exists.", "Use it, or destroy it first.")                            \
     X(BUSYKEY, 409, "RESTORE found that its key already exists.", "Add REPLACE, or choose another name.")              \
     X(STALEFILL, 409,                                                                                                  \

@@ -103,6 +103,7 @@ service_files += files(
   'directory_streams.c',
   'doors/cmd_queue.c',
   'doors/cmd_queue_control.c',
+  'doors/consumer_groups.c',
   'doors/dead_letters.c',
   'doors/cmd_queue_fence.c',
   'doors/cmd_queue_limit.c',

@@ -119,8 +119,9 @@ def test_new_topics_are_reported_and_keys_are_listed():
         assert "group 'billings', which does not exist yet (did you mean 'billing'?)" in said('seek', 'orders', 'END', '-g', 'billings', '--yes')
         assert synaxis(cluster, 'queue', 'seek', 'orders', int(time.time()) - 3600, '-g', 'billing').returncode == 2
         assert said('seek', 'orders', 'END', '-g', 'billing', '--yes') == said('lag', 'orders', '-g', 'billings') == ''
-        for command in ['lag'], ['dlq'], ['redrive'], ['forget', '--yes']:
-            assert "consumer group 'audit' does not exist" in said(*command, 'orders', '-g', 'audit')
+        for command, code in (['lag'], 1), (['dlq'], 1), (['redrive'], 0), (['forget', '--yes'], 0):
+            done = synaxis(cluster, 'queue', *command, 'orders', '-g', 'audit')
+            assert done.returncode == code and "consumer group 'audit' does not exist" in done.stderr, done
         assert said('consume', 'other', '-g', 'g', '--block', 0, '--quiet') == ''
 
         keys = {f'price:{number}' for number in range(2500)}

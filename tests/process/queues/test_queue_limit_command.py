@@ -48,6 +48,7 @@ def check_limits(client):
     assert consume(client, 'jobs') == []
     client.cmd('QUEUE.LEAVE', *GROUP, 'CONSUMER', 'c')
     client.cmd('QUEUE.FORGET', *GROUP)
+    client.cmd('QUEUE.SEEK', *GROUP, 'BEGIN')
     assert limits(lag(client, 'jobs')) == (0, 0, 0, 0)
 
 

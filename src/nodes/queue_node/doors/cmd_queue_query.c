@@ -2,6 +2,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/resp_fields.h"
+#include "nodes/queue_node/doors/consumer_groups.h"
 #include "nodes/queue_node/doors/readiness_view.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
@@ -229,6 +230,7 @@ static void handle_queue_lag(struct call *c)
     struct topic_ref *t = arg_group(c, 2, &group) ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
     if (t != NULL) {
         struct multi *m = multi_new(c, t, take_lag, end_lag);
+        group_search_require(m, group);
         ask_info(m, t, group);
         multi_begin(m);
     }
@@ -261,6 +263,7 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
     struct reader modes = group_modes(r, n);
     struct topic_group_info g = {0};
     for (uint32_t i = 0; i < n && group_row_get(&r, &g); i++) {
+        group_search_exclude(m, g.name);
         resp_map(&m->out, 5);
         resp_field_bulk(&m->out, "group", g.name);
         resp_field_u64(&m->out, "generation", g.generation);
@@ -269,6 +272,12 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
         put_mode(&m->out, m, reader_u8(&modes));
         m->rows++;
     }
+}
+
+static void end_groups(struct multi *m, struct buf *reply)
+{
+    group_search_put_others(m);
+    end_rows(m, reply);
 }
 
 static void put_members(struct multi *m, struct buf *b, slice_t reply)
@@ -309,7 +318,8 @@ static void handle_queue_groups(struct call *c)
         call_error(c, "ERR", "syntax error: QUEUE.GROUPS topic [MEMBERS group]");
         return;
     }
-    struct multi *m = multi_new(c, t, members ? take_members : take_groups, end_rows);
+    struct multi *m = multi_new(c, t, members ? take_members : take_groups, members ? end_rows : end_groups);
+    members ? group_search_require(m, c->argv[3]) : group_search_all(m);
     struct queue_query q = {.kind = members ? QQ_MEMBERS : QQ_GROUPS, .topic = t->id, .by_id = true, .name = members ? c->argv[3] : SLICE_NONE};
     request_submit(c->n, multi_query(m, topic_owner_group(m->n, t), 0, &q));
     multi_begin(m);

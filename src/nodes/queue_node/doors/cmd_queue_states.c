@@ -1,6 +1,7 @@
 /* Implements QUEUE.STATE and QUEUE.SCAN, which ask the leaders of a topic's Raft groups (machine/queue_states.h). */
 #include "communication/resp_fields.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
+#include "nodes/queue_node/doors/consumer_groups.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/machine/queue_description.h"
 #include "utils/alloc.h"
@@ -334,6 +335,9 @@ static void handle_queue_scan(struct call *c)
     m->state = page;
     m->free_state = free;
     buf_append_slice(&m->name, group);
+    if (group.len > 0 && slice_eq(cursor, SLICE_LIT("0"))) {
+        group_search_require(m, group);
+    }
     scan_partition(m);
     multi_begin(m);
 }

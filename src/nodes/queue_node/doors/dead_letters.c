@@ -2,6 +2,7 @@
  * keys, and then lists them or sends them to one Raft group after another. */
 #include "nodes/queue_node/doors/dead_letters.h"
 
+#include "nodes/queue_node/doors/consumer_groups.h"
 #include "communication/resp_fields.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "nodes/queue_node/machine/queue_control.h"
@@ -325,6 +326,9 @@ void dead_letters_begin(struct call *c, struct topic_ref *t, const struct letter
     s->by_death = !s->is_stream && request->count != LETTERS_ALL;
     s->is_page = request->action != LETTERS_REDRIVE && request->count <= LIMIT_CLAIM_MESSAGES;
     s->began_wall_ms = c->n->wall_ms;
+    if (request->action == LETTERS_LIST) {
+        group_search_require(m, request->group);
+    }
     begin_batch(m, UINT64_MAX);
     multi_begin(m);
 }

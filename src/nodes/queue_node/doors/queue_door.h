@@ -310,6 +310,7 @@ struct multi {
     bool again;                  /* when all answers are in, `kept` is run instead of a reply */
     bool missing, lacking;       /* a group did not know the topic; it cannot be done without that group */
     bool keep_errors;            /* an error counts in `stale` and ends nothing */
+    bool searches_groups;        /* It has queries of consumer_groups.h. */
     bool is_partly_done;         /* Something has changed, so a failed request is reported as UNCERTAIN. */
     void *state;                 /* The handlers' own state, which free_state frees unless it is NULL. */
     void (*free_state)(void *state);
@@ -318,6 +319,7 @@ struct multi {
     uint64_t sum, stale;
     uint32_t want, rows;
     struct buf out, side, name;  /* for the handlers */
+    struct buf required_group, found_groups; /* for consumer_groups.c */
     struct multi_row *order;     /* owned; rows of `out` with their keys: multi_put_rows sorts by them */
     uint32_t n_order, cap_order;
     uint64_t args[8];

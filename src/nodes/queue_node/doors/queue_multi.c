@@ -4,6 +4,7 @@
  * does not know a topic which is there has not been told of it yet: it has nothing to say where that is harmless (missing_ok), else it is asked again. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "nodes/queue_node/doors/consumer_groups.h"
 #include "utils/array.h"
 
 static void multi_fini(struct gather *g)
@@ -19,6 +20,8 @@ static void multi_fini(struct gather *g)
     buf_fini(&m->out);
     buf_fini(&m->side);
     buf_fini(&m->name);
+    buf_fini(&m->required_group);
+    buf_fini(&m->found_groups);
     free(m->order);
     free(m->raft_groups);
 }
@@ -62,6 +65,8 @@ static void multi_end(struct node *n, struct gather *g, struct buf *reply)
     }
     if (m->lacking) {
         topic_code_error(reply, TOPIC_UNKNOWN, topic_name(m->topic));
+    } else if (group_search_has_failed(m)) {
+        topic_code_error(reply, TOPIC_NO_GROUP, topic_name(m->topic));
     } else {
         m->end(m, reply);
     }
@@ -132,7 +137,9 @@ static void multi_take(struct node *n, struct gather *g, uint32_t part, slice_t 
 {
     (void)n;
     struct multi *m = (struct multi *)g;
-    if (m->topic != NULL && !m->keep_errors && !m->sees_missing && result.ptr[0] == QUEUE_NO_TOPIC) { /* or TOPIC_UNKNOWN */
+    if (m->searches_groups && part >= PART_OF_GROUP_SEARCH) {
+        group_search_take(m, result);
+    } else if (m->topic != NULL && !m->keep_errors && !m->sees_missing && result.ptr[0] == QUEUE_NO_TOPIC) { /* or TOPIC_UNKNOWN */
         static const uint8_t empty[9] = {QUEUE_DONE}; /* no rows, none of them */
         bool key = m->topic->config.stream; /* it may have had another name, or have gone for one that has its name now */
         multi_no_topic(m, m->missing_ok && !key);
