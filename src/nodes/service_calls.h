@@ -312,6 +312,6 @@ struct conn;
 slice_t queue_explain_refusal(struct node *n, const struct conn *c, slice_t error, struct buf *out);
 
 /* Adds to such an error that waiting is useless if the slot's write is larger than all that its database may use. */
-slice_t queue_explain_oversize(struct node *n, const struct conn *c, uint64_t slot, slice_t error, struct buf *out);
+slice_t queue_explain_oversize(struct node *n, struct conn *c, uint64_t slot, slice_t error, struct buf *out);
 
 #endif

@@ -114,6 +114,7 @@ service_files += files(
   'doors/cmd_stream_route.c',
   'doors/http_queue.c',
   'doors/http_queue_control.c',
+  'doors/http_queue_outcomes.c',
   'doors/http_queue_view.c',
   'doors/limit_survey.c',
   'doors/local_members.c',

@@ -98,7 +98,7 @@ def test_a_full_database_drains_and_leaves_room_for_others() -> None:
         ack, result = ('QUEUE.ACK', 'in', 'GROUP', 'g', receipt), ('QUEUE.PUBLISH', 'out', 'result')
         assert SUFFIX in pipeline(client, [['MULTI'], result, result, ack, ['EXEC']])[-1].text
         replies = pipeline(client, [['MULTI'], script, result, ack, ['EXEC']])[-1]
-        assert SUFFIX in replies[0].text and replies[1:] == ['out:0:0', 1], replies
+        assert SUFFIX in replies[0].text and replies[1] == 'out:0:0' and replies[2].word == 'DEADLETTER', replies
         assert take(client, 'out', 1)[0]['payload'] == 'result'
 
         client.cmd('SELECT', 2)

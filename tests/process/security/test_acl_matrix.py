@@ -46,7 +46,7 @@ NAMELESS_ROUTES = {'/metrics', '/consensus/state', '/raft/state', '/cluster', '/
                    '/topics', '/session', '/sessions', '/session/{session}', '/connections', '/topics/counts'}
 CONSUMER_ROUTES = {'/consume', '/ack', '/nack', '/extend'}
 ADMIN_ROUTES = {'/lock/force', '/connections'}
-READING_POSTS = {'/read', '/state'}
+READING_POSTS = {'/read', '/state', '/wait'}
 
 PASSWORD = '#' + hashlib.sha256(b'pw').hexdigest()  # This hash is quick to check.
 ENV = {**CALM, 'REQUEST_TIMEOUT': '30000'}

@@ -76,6 +76,8 @@ def tell_queues(ask):
     ask('GET', '/scan?topic=t&group=g&state=dead')
     ask('POST', '/redrive', group)
     ask('POST', '/cancel', {'topic': 't', 'message_ids': [message['message_id']]})
+    ask('GET', f'/message?id={message["message_id"]}&payload=true')
+    ask('POST', '/wait', {'message_ids': [message['message_id']]})
     ask('POST', '/promote', {'topic': 't', 'message_ids': [message['message_id']]})
     ask('POST', '/limit', {**group, 'concurrency': 100, 'split': True})
     for path in ('/discard', '/pause', '/resume'):

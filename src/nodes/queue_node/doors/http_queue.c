@@ -3,6 +3,7 @@
  * A command that must wait for its topic's row is put off with its own copy of the arguments (queue_topics.c) and answers in its reply
  * place, whatever the door. */
 #include "nodes/doors/http/http_fields.h"
+#include "nodes/queue_node/doors/http_queue_outcomes.h"
 #include "nodes/queue_node/doors/http_queue_view.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "utils/array.h"
@@ -26,22 +27,36 @@ static bool headers(struct json_in *in, const struct http_field *f, struct http_
     return json_pairs(in, "headers", f->max, take_header, a);
 }
 
-/* "fence": {"resource": name, "token": number}. */
+/* Reads an optional object that holds the arguments of one option. */
+static bool inner_object(struct json_in *in, const char *name, const struct http_field *fields, struct http_args *a)
+{
+    struct json_in inner = {0};
+    if (!json_object_in(in, name, &inner)) {
+        return false;
+    }
+    if (inner.root != NULL && !http_read_object(&inner, fields, a)) {
+        snprintf(in->why, sizeof in->why, "%s: %.200s", name, inner.why);
+        return false;
+    }
+    return true;
+}
+
 static bool fence_option(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
     static const struct http_field fields[] = {
         {"resource", "FENCE", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
         {"token", .type = http_id, .required = true},
         {0}};
-    struct json_in fence;
-    if (!json_object_in(in, f->name, &fence) || fence.root == NULL) {
-        return fence.root == NULL;
-    }
-    if (!http_read_object(&fence, fields, a)) {
-        snprintf(in->why, sizeof in->why, "fence: %.200s", fence.why);
-        return false;
-    }
-    return true;
+    return inner_object(in, f->name, fields, a);
+}
+
+static bool after_option(struct json_in *in, const struct http_field *f, struct http_args *a)
+{
+    static const struct http_field fields[] = {
+        {"batch", "AFTER", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+        {"count", .type = http_id, .required = true},
+        {0}};
+    return inner_object(in, f->name, fields, a);
 }
 
 /* A message without an ID takes the Idempotency-Key header as its ID. */
@@ -60,6 +75,11 @@ static const struct http_field PUBLISH_FIELDS[] = {
     {"nonce", "NONCE", .type = http_text, .max = LIMIT_IDEM_BYTES},
     {"delay_ms", "DELAY", .type = http_duration, .max = DELAY_MS_MAX},
     {"priority", "PRIORITY", .type = http_count, .max = LIMIT_PRIORITY, .error_rank = 1},
+    {"outcome_ms", "OUTCOME", .type = http_duration, .min = 1, .max = OUTCOME_MS_MAX},
+    {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES},
+    {"unique", "UNIQUE", .type = http_text, .max = LIMIT_KEY_BYTES},
+    {"batch", "BATCH", .type = http_text, .max = LIMIT_KEY_BYTES},
+    {"after", .type = after_option},
     {.name = "headers"},
     {"fence", .type = fence_option, .error_rank = 1},
     {.type = headers, .max = LIMIT_MESSAGE_HEADERS, .error_rank = 1}, /* The command checks HEADER after FENCE. */
@@ -206,7 +226,8 @@ static bool receipts(struct json_in *in, const struct http_field *f, struct http
 
 /* What else /consume says of a message: it may be sent back as it is. */
 #define OF_A_MESSAGE {.name = "partition"}, {.name = "offset"}, {.name = "key"}, {.name = "payload"}, \
-                     {.name = "encoding"}, {.name = "headers"}, {.name = "timestamp"}, {.name = "deliveries"}, {.name = "previous"}
+                     {.name = "encoding"}, {.name = "headers"}, {.name = "timestamp"}, {.name = "deliveries"}, {.name = "previous"}, \
+                     {.name = "outcome"}
 
 static const struct http_field ACK_FIELDS[] = {
     {"topic", .type = delivery},
@@ -214,6 +235,10 @@ static const struct http_field ACK_FIELDS[] = {
     {.name = "receipt"},
     {"receipts", .type = receipts, .max = LIMIT_HTTP_RECEIPTS},
     {.name = "message_id"},
+    {"result", "RESULT", .type = http_result, .max = LIMIT_VALUE_BYTES},
+    {.name = "result_type"},
+    {"outcome_ms", "OUTCOME", .type = http_duration, .min = 1, .max = OUTCOME_MS_MAX},
+    {"early", "EARLY", .type = http_flag},
     OF_A_MESSAGE,
     {0}};
 
@@ -250,6 +275,7 @@ static const struct http_field EXTEND_FIELDS[] = {
     {.name = "receipt"},
     {.name = "message_id"},
     {"ms", .type = extension, .max = LIMIT_TTL_MS},
+    {"progress", "PROGRESS", .type = http_progress, .max = LIMIT_VALUE_BYTES},
     OF_A_MESSAGE,
     {0}};
 

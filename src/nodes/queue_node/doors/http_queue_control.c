@@ -2,15 +2,13 @@
  * (share/openapi.json). */
 #include "nodes/doors/http/http_fields.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
+#include "nodes/queue_node/doors/http_queue_outcomes.h"
 #include "nodes/queue_node/doors/http_queue_view.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_limits.h"
 #include "nodes/replicated/commands/queues/queue_arguments.h"
 
 #include <jansson.h>
-
-/* A message ID is a topic's name and two numbers. */
-enum { MESSAGE_ID_BYTES = LIMIT_KEY_BYTES + 32 };
 
 static const struct http_field GROUP_FIELDS[] = {
     {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},

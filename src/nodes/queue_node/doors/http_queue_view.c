@@ -7,6 +7,7 @@
 #include "communication/resp_fields.h"
 #include "communication/resp_values.h"
 
+#include <jansson.h>
 #include <stdio.h>
 
 /* The two last numbers of topic:partition:offset or of partition-generation-offset-delivery. */
@@ -30,10 +31,14 @@ static void put_place(struct buf *b, slice_t id)
 void view_published(struct http_answer *a, slice_t reply)
 {
     struct buf *b = &a->body;
-    slice_t id = resp_first_value(reply).str;
+    bool is_unique = resp_first_value(reply).type == RT_MAP;
+    slice_t id = is_unique ? resp_field_text(reply, "id") : resp_first_value(reply).str;
     buf_put_u8(b, '{');
     json_field_string(b, "message_id", id);
     put_place(b, id);
+    if (is_unique) {
+        buf_append_str(b, resp_map_int(reply, "stored") != 0 ? ",\"stored\":true" : ",\"stored\":false");
+    }
     buf_put_u8(b, '}');
 }
 
@@ -101,27 +106,52 @@ static void put_rest(struct buf *b, slice_t message, const char *name)
     }
 }
 
-static void put_message_head(struct buf *b, slice_t message)
+/* A result of the type json is embedded as it is. If it is no JSON after all, it is shown as bytes without a type. */
+static void put_result(struct buf *b, slice_t message)
 {
+    slice_t result = resp_field_text(message, "result");
+    if (!slice_eq(resp_field_text(message, "result_type"), SLICE_LIT("json"))) {
+        put_rest(b, message, "result");
+        put_rest(b, message, "result_type");
+        return;
+    }
+    json_t *parsed = json_loadb((const char *)result.ptr, result.len, JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
+    if (parsed != NULL && memchr(result.ptr, 0, result.len) == NULL) {
+        json_key(b, "result");
+        buf_append_slice(b, result);
+        buf_append_str(b, ",\"result_type\":\"json\"");
+    } else {
+        put_rest(b, message, "result");
+        buf_append_str(b, ",\"result_type\":null");
+    }
+    json_decref(parsed);
+}
+
+void view_message(struct http_answer *a, slice_t message)
+{
+    struct buf *b = &a->body;
+    struct reader r = reader_of(message);
+    struct resp_value map = {0}, name;
     slice_t id = resp_field_text(message, "id");
     buf_put_u8(b, '{');
     json_field_string(b, "message_id", id);
     put_place(b, id);
-    if (resp_map_bytes(message, "payload").len == 0) { /* This is a row of QUEUE.STATE. */
-        put_rest(b, message, "state");
-        put_rest(b, message, "deliveries");
-        put_rest(b, message, "consumer");
-        put_rest(b, message, "remaining_ms");
-        put_rest(b, message, "running_ms");
-        return;
-    }
     put_rest(b, message, "receipt");
-    put_rest(b, message, "key");
-    put_payload(b, message);
-    put_rest(b, message, "headers");
-    put_rest(b, message, "timestamp");
-    put_rest(b, message, "deliveries");
-    put_rest(b, message, "previous");
+    resp_next(&r, &map);
+    for (uint32_t i = 0; i < map.count && resp_next(&r, &name); i++) {
+        slice_t value = resp_take_value(&r);
+        if (slice_ieq(name.str, "payload")) {
+            put_payload(b, message);
+        } else if (slice_ieq(name.str, "result")) {
+            put_result(b, message);
+        } else if (slice_ieq(name.str, "outcome")) {
+            buf_append_str(b, ",\"outcome\":true");
+        } else if (!slice_ieq(name.str, "id") && !slice_ieq(name.str, "receipt") && !slice_ieq(name.str, "result_type")) {
+            buf_printf(b, ",\"%.*s\":", (int)name.str.len, (const char *)name.str.ptr);
+            resp_to_json(b, value, NULL);
+        }
+    }
+    buf_put_u8(b, '}');
 }
 
 void view_messages(struct http_answer *a, slice_t reply)
@@ -132,11 +162,7 @@ void view_messages(struct http_answer *a, slice_t reply)
     slice_t one;
     for (uint32_t i = 0; i < count && (one = resp_take_value(&r)).len > 0; i++) {
         buf_append_str(&a->body, i > 0 ? "," : "");
-        put_message_head(&a->body, one);
-        put_rest(&a->body, one, "reason");
-        put_rest(&a->body, one, "died");
-        put_rest(&a->body, one, "cursor");
-        buf_put_u8(&a->body, '}');
+        view_message(a, one);
     }
     buf_append_str(&a->body, "]}");
 }

@@ -10,7 +10,9 @@ void view_published(struct http_answer *a, slice_t reply);
 /* Writes {"messages": [...]} with an ID or an error for each message of a batch. If no message was accepted, the HTTP
  * status is that of the first error. */
 void view_published_many(struct http_answer *a, slice_t reply);
-/* Writes {"messages": [...]} with delivered messages and their receipts, dead letters and their reasons, or states. */
+/* Writes one map of a queue command: a delivery with its receipt, a dead letter, a state or a description. */
+void view_message(struct http_answer *a, slice_t reply);
+/* Writes {"messages": [...]} for an array of such maps. */
 void view_messages(struct http_answer *a, slice_t reply);
 /* Writes {"messages": [...], "cursor": ...} for a page of QUEUE.SCAN. */
 void view_scan(struct http_answer *a, slice_t reply);

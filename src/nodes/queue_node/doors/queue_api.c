@@ -1,5 +1,6 @@
 /* Registers the queue service's commands, HTTP routes, metrics and connection hooks with the client-facing layer
  * (doors/service_api.h). */
+#include "nodes/queue_node/doors/http_queue_outcomes.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/replicated/commands/command_tables.h"
@@ -11,7 +12,8 @@ static const struct command_table *const COMMANDS[] = {
     &cmd_queue_fence_rows, &cmd_queue_query_rows,  &cmd_queue_states_rows,
     &cmd_queue_wait_rows,  STREAM_COMMAND_TABLES,  NULL};
 
-static const struct route_table *const ROUTES[] = {&http_queue_routes, &http_queue_control_routes, NULL};
+static const struct route_table *const ROUTES[] = {&http_queue_routes, &http_queue_control_routes,
+                                                   &http_queue_outcome_routes, NULL};
 
 static void open_doors(struct node *n)
 {

@@ -123,7 +123,7 @@ static uint64_t whole_limit(struct node *n, uint32_t db, enum tenant_resource re
     return tenant_limit((struct tenant_budget){.limit = shared}, 0, usage_of(n, db, resource, false).quota);
 }
 
-slice_t queue_explain_oversize(struct node *n, const struct conn *c, uint64_t slot, slice_t error, struct buf *out)
+slice_t queue_explain_oversize(struct node *n, struct conn *c, uint64_t slot, slice_t error, struct buf *out)
 {
     const struct door_slot *s = conn_slot(c, slot);
     uint32_t db = 0;

@@ -57,21 +57,6 @@ static void query_pending(struct multi *m, slice_t group)
     request_submit(m->n, multi_query(m, m->raft_groups[m->args[0]], at, &q));
 }
 
-/* Reads a QQ_INFO reply, and queries each consumer group that has messages in flight at the message's partition. */
-static void on_groups_reply(struct multi *m, slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    struct partition_row partition = {0};
-    struct group_info group = {0};
-    for (uint32_t parts = reply_head_get(&r).count; parts > 0 && partition_row_get(&r, &partition); parts--) {
-        for (uint32_t groups = reader_u32(&r); groups > 0 && position_row_get(&r, &group); groups--) {
-            if (partition.number == m->args[0] && group.pending > 0) {
-                query_pending(m, group.name);
-            }
-        }
-    }
-}
-
 /* Replaces the saved command with its ordinary form, which names the consumer group and the receipt, and arranges for
  * it to run when all replies have arrived. */
 static void rerun_with_receipt(struct multi *m, slice_t group, const struct receipt *receipt)
@@ -101,6 +86,27 @@ static void rerun_with_receipt(struct multi *m, slice_t group, const struct rece
     deferred_call_free(k);
     free(argv);
     buf_fini(&text);
+}
+
+/* Reads a QQ_INFO reply, and queries each consumer group that has messages in flight at the message's partition. A
+ * receipt goes straight to a sole consumer group, because it can still acknowledge after its delivery has timed out. */
+static void on_groups_reply(struct multi *m, slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    struct partition_row partition = {0};
+    struct group_info group = {0};
+    for (uint32_t parts = reply_head_get(&r).count; parts > 0 && partition_row_get(&r, &partition); parts--) {
+        for (uint32_t groups = reader_u32(&r), i = 0; i < groups && position_row_get(&r, &group); i++) {
+            struct receipt given;
+            if (partition.number == m->args[0] && groups == 1 &&
+                get_receipt(m->deferred->call.argv[ARG_RECEIPT], &given) && given.partition == m->args[0] &&
+                given.offset == m->args[1]) {
+                rerun_with_receipt(m, group.name, &given);
+            } else if (partition.number == m->args[0] && group.pending > 0) {
+                query_pending(m, group.name);
+            }
+        }
+    }
 }
 
 /* Handles the reply to one query. m->sum counts the consumer groups for which the message is in flight, and m->out
