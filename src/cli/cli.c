@@ -67,11 +67,13 @@ const struct cli_command CLI_COMMANDS[] = {
      "Deletes all messages of a topic, after asking, and prints how many. Its settings and consumer groups remain.",
      "synaxis queue purge orders\nsynaxis queue purge orders --yes   # in a script"},
     {"queue list", cmd_queue_list, "", 0, 0, false, "", "Lists the topics, with their stored, ready and delayed messages.", "synaxis queue list"},
-    {"queue publish", cmd_queue_publish, "TOPIC [PAYLOAD|-]", 1, 2, false, "key key-sep id id-prefix nx delay priority header file quiet",
+    {"queue publish", cmd_queue_publish, "TOPIC [PAYLOAD|-]", 1, 2, false, "key key-sep id id-prefix nx delay priority header outcome group wait unique batch after count file quiet",
      "Publishes one message, or each line of standard input (-) or a file. Retries after a lost reply create no duplicates.",
      "synaxis queue publish orders 'one message' --key alice\nsynaxis queue publish orders --key-sep , <orders.csv\n"
      "synaxis queue publish orders -f orders.txt --id-prefix import7-   # safe to run again for 2 minutes\n"
-     "synaxis queue publish mail 'reset password' --priority 3\nsynaxis queue publish mail 'renewal reminder' --delay 330d"},
+     "synaxis queue publish mail 'reset password' --priority 3\nsynaxis queue publish mail 'renewal reminder' --delay 330d\n"
+     "synaxis queue publish render 'invoice 7' --wait 1m   # prints the job's result\n"
+     "synaxis queue publish report 'all done' --after march --count 2   # opens the batch, whose two members follow with --batch march"},
     {"queue work", cmd_queue_work, "TOPIC -- COMMAND [ARG...]", 2, MANY, true, "group concurrency time-limit postpone no-isolate grace release-with-command count block visibility quiet",
      "Runs a command for each message, with the payload on standard input. Exit code 0 acknowledges the message, and any other has it retried.",
      "synaxis queue work orders -- ./bill   # in the shared consumer group 'workers'\n"
@@ -106,8 +108,12 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis queue discard orders --group billing"},
     {"queue state", cmd_queue_state, "TOPIC ID...", 2, MANY, false, "group", "Shows what became of messages. It sees their deliveries only with --group.",
      "synaxis queue state orders orders:0:17 --group billing"},
-    {"queue scan", cmd_queue_scan, "TOPIC STATE", 2, 2, false, "group count", "Lists the messages that are delayed, blocked, in_flight, retrying or dead.",
-     "synaxis queue scan orders retrying --group billing"},
+    {"queue show", cmd_queue_show, "TOPIC ID", 2, 2, false, "group", "Shows one message with its state, payload, times, progress, last error and result.",
+     "synaxis queue show orders orders:0:17"},
+    {"queue wait", cmd_queue_wait, "TOPIC ID", 2, 2, false, "wait quiet", "Waits until a message that was published with --outcome has ended, and prints its result. Exits with 1 unless it has succeeded.",
+     "synaxis queue wait orders orders:0:17 --wait 1m   # exits with 124 if it has not ended by then"},
+    {"queue scan", cmd_queue_scan, "TOPIC STATE", 2, 2, false, "group count", "Lists the messages that are delayed, waiting, blocked, in_flight, retrying or dead, or that have ended with an outcome.",
+     "synaxis queue scan orders retrying --group billing\nsynaxis queue scan orders ended --count 20   # the newest first"},
     {"queue cancel", cmd_queue_cancel, "TOPIC ID...", 2, MANY, false, "force", "Deletes single messages, and prints how many. Those in flight need --force, which also stops their handlers.",
      "synaxis queue cancel orders orders:0:17"},
     {"queue promote", cmd_queue_promote, "TOPIC ID...", 2, MANY, false, "group", "Makes delayed or retrying messages ready now, and prints how many.",

@@ -28,7 +28,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"can-stop", 0, OPT_TEXT, AT(can_stop), 0, 0, "NODE", "only say whether that node may be stopped now: exit code 0 for yes, 1 for no, with the reason"},
     {"interval", 0, OPT_DURATION, AT(interval_ms), 50, 3600000, "TIME", "the interval for --watch, or between polls (default 1s)"},
     {"ttl", 0, OPT_DURATION, AT(ttl_ms), LIMIT_TTL_MS_MIN, LIMIT_EXPIRY_MS, "TIME", "time to live of the lock, session or key"},
-    {"wait", 0, OPT_DURATION, AT(wait_ms), 0, LIMIT_TTL_MS, "TIME", "wait this long for the lock"},
+    {"wait", 0, OPT_DURATION, AT(wait_ms), 0, LIMIT_TTL_MS, "TIME", "wait this long for the lock, or for the message's result"},
     {"wait", 0, OPT_FLAG, AT(until_done), 0, 0, NULL, "show progress until the change is done; --timeout then limits the whole wait (default 10m)"},
     {"mode", 0, OPT_TEXT, AT(mode), 0, 0, "MODE", "exclusive (default) or shared"},
     {"permits", 0, OPT_NUMBER, AT(permits), 1, LIMIT_HOLDERS_PER_RESOURCE, "N", "share the lock among at most N holders, as a semaphore"},
@@ -97,6 +97,10 @@ const struct cli_option CLI_OPTIONS[] = {
     {"id", 0, OPT_TEXT, AT(id), 0, 0, "ID", "the message's deduplication ID: a repeat with the same ID is stored once"},
     {"id-prefix", 0, OPT_TEXT, AT(id_prefix), 0, 0, "TEXT", "give line n the ID TEXTn, so that a rerun within 2 minutes and 100,000 IDs creates no duplicates"},
     {"delay", 0, OPT_DURATION, AT(delay_ms), 0, INT64_MAX, "TIME", "deliver no earlier than this, which is at most 366d"},
+    {"outcome", 0, OPT_DURATION, AT(outcome_ms), 1, UINT64_C(1) * LIMIT_OUTCOME_DAYS * 86400000, "TIME", "keep the message's outcome and result for this long after its end (with --wait: 1h)"},
+    {"unique", 0, OPT_TEXT, AT(unique), 0, 0, "KEY", "store nothing while a message with this unique key waits for its first delivery"},
+    {"batch", 0, OPT_TEXT, AT(batch_name), 0, 0, "NAME", "make each message a member of this open batch"},
+    {"after", 0, OPT_TEXT, AT(after_batch), 0, 0, "NAME", "open this batch, and deliver the message when --count members have ended"},
     {"priority", 0, OPT_NUMBER, AT(priority), 0, 3, "N", "from 0 (default) to 3; messages of a higher priority are delivered first"},
     {"header", 'H', OPT_LIST, AT(headers), 0, 16, "NAME=VALUE", "header of every message; may be repeated"},
     {"file", 'f', OPT_TEXT, AT(file), 0, 0, "FILE", "read lines from FILE instead of standard input"},
@@ -151,7 +155,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"source-cert", 0, OPT_TEXT, AT(source_cert), 0, 0, "FILE", "client certificate for a rediss:// source"},
     {"source-cert-key", 0, OPT_TEXT, AT(source_cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
     {"type", 0, OPT_TEXT, AT(type), 0, 0, "TYPE", "only keys of this type: string, list, set, zset, hash or stream"},
-    {"role", 0, OPT_TEXT, AT(role), 0, 0, "ROLE", "what the user may do: app, readonly, locks, producer, consumer or admin"},
+    {"role", 0, OPT_TEXT, AT(role), 0, 0, "ROLE", "what the user may do: app, readonly, locks, producer, caller, consumer or admin"},
     {"rules", 0, OPT_LIST, AT(rules), 0, CLI_LIST_MAX, "RULES", "ACL rules that follow those of the role, as in '-lock.list &news'; may be repeated"},
     {"new-password-file", 0, OPT_TEXT, AT(new_password_file), 0, 0, "FILE", "read the user's password from FILE (default: a prompt, or standard input)"},
     {"replace", 0, OPT_FLAG, AT(replace), 0, 0, NULL, "if the user exists, replace its rights and passwords; import, export: overwrite keys of the same name"},
@@ -185,6 +189,10 @@ bool cli_takes(const struct cli_command *command, const struct cli_option *optio
     /* `init` has its own row for --nodes, which names machines instead of addresses. */
     if (strcmp(option->name, "nodes") == 0) {
         return (option->offset == AT(new_nodes)) == word_in(command->options, "nodes");
+    }
+    /* `queue publish` has its own rows for these two, which name a batch of jobs. */
+    if (word_in("batch after", option->name) && word_in(command->options, option->name)) {
+        return (option->offset == AT(batch_name) || option->offset == AT(after_batch)) == (strcmp(command->path, "queue publish") == 0);
     }
     /* `queue limit` has its own rows for these two, which accept 0. */
     if (word_in("concurrency rate", option->name) && word_in(command->options, option->name)) {

@@ -21,6 +21,8 @@ struct cli_options {
     uint64_t seconds, warmup_s, connections, resources, pipeline, rate, gaps_ms, hold;
     /* Queues; numbers of a topic's settings are CLI_UNSET unless given. */
     const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered, *after;
+    const char *unique, *batch_name, *after_batch; /* queue publish */
+    uint64_t outcome_ms;
     const char *cron, *tz;
     bool skip_overlap;
     bool signal_group; /* lock run */

@@ -5,6 +5,8 @@
 #include "cli/cli_args.h"
 #include "utils/slice.h"
 
+struct resp_client;
+
 int cmd_status(struct cli *c);
 int cmd_cluster_add(struct cli *c);
 int cmd_cluster_remove(struct cli *c);
@@ -56,13 +58,16 @@ int cmd_queue_seek(struct cli *c);
 int cmd_queue_dlq(struct cli *c);
 int cmd_queue_redrive(struct cli *c);
 int cmd_queue_state(struct cli *c);
+int cmd_queue_show(struct cli *c);
+int cmd_queue_wait(struct cli *c);
+/* Waits for a message of the topic c->argv[0], for --wait or for ever, and prints its result. Returns an exit code. */
+int queue_await_outcome(struct cli *c, struct resp_client *client, const char *id);
 int cmd_queue_scan(struct cli *c);
 int cmd_queue_cancel(struct cli *c);
 int cmd_queue_promote(struct cli *c);
 int cmd_queue_discard(struct cli *c);
 int cmd_queue_limit(struct cli *c);
 /* Tells the user how to continue if more dead letters follow `page`, a reply to QUEUE.DLQ. */
-struct resp_client;
 void queue_hint_at_more_letters(struct cli *c, struct resp_client *client, slice_t page);
 int cmd_queue_pause(struct cli *c);
 int cmd_queue_resume(struct cli *c);
@@ -121,7 +126,6 @@ enum queue_use { QUEUE_CREATES_NOTHING, QUEUE_CREATES_GROUP, QUEUE_CREATES_TOPIC
 /* Warns on c->err if the command is about to create its topic, or if --group does not exist. A consumer's new group is ordinary, so with
  * QUEUE_CREATES_TOPIC it is reported only if it looks like a misspelling of an existing one. It says nothing with --quiet, or if the cluster
  * does not tell. Returns an exit code, which is CLI_OK unless the login failed. */
-struct resp_client;
 int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *topic, enum queue_use use);
 /* Warns if --group still has messages that are ready for delivery. */
 void queue_warn_if_unread(struct cli *c, struct resp_client *client, const char *topic);

@@ -154,6 +154,11 @@ static int of_group(struct cli *c, const char *command, const char *more, enum q
     return code;
 }
 
+int cmd_queue_groups(struct cli *c)
+{
+    return cli_send_operands(c, "QUEUE.GROUPS");
+}
+
 int cmd_queue_lag(struct cli *c)
 {
     return of_group(c, "QUEUE.LAG", NULL, QUEUE_CREATES_NOTHING);

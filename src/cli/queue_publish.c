@@ -10,7 +10,7 @@
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "client/system.h"
-#include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 #include "utils/text/text.h"
@@ -45,14 +45,28 @@ struct publisher {
     bool warned_empty, warned_ids;
     uint64_t first_sent_ms; /* 0 before the first batch */
     int code;
-    struct buf error;
+    struct buf error, awaited_id;
 };
+
+/* Appends the options that concern the message's outcome and batch. */
+static void add_job_options(const struct cli_options *o, struct words *w)
+{
+    enum { AWAITED_OUTCOME_MS = 3600 * 1000 };
+    words_option(w, "OUTCOME", o->outcome_ms == 0 && o->wait_given ? AWAITED_OUTCOME_MS : o->outcome_ms);
+    words_text_option(w, "GROUP", o->group);
+    words_text_option(w, "UNIQUE", o->unique);
+    words_text_option(w, "BATCH", o->batch_name);
+    if (o->after_batch != NULL) {
+        words_text_option(w, "AFTER", o->after_batch);
+        words_number(w, o->count);
+    }
+}
 
 /* Appends QUEUE.PUBLISH for one line. False, with a sentence: it has no key. */
 static bool put_line(struct publisher *p, const struct line *l, struct buf *out)
 {
     const struct cli_options *o = &p->c->opt;
-    slice_t argv[WORDS_MAX + 3 * CLI_LIST_MAX], key = o->key != NULL ? slice_str(o->key) : SLICE_NONE, payload = l->text;
+    slice_t argv[2 * WORDS_MAX + 3 * CLI_LIST_MAX], key = o->key != NULL ? slice_str(o->key) : SLICE_NONE, payload = l->text;
     char id[300];
     if (p->key_sep.len > 0) {
         const uint8_t *at = memmem(payload.ptr, payload.len, p->key_sep.ptr, p->key_sep.len);
@@ -82,6 +96,10 @@ static bool put_line(struct publisher *p, const struct line *l, struct buf *out)
     words_option(&w, "PRIORITY", o->priority);
     uint32_t n = w.n;
     memcpy(argv, w.v, n * sizeof *argv);
+    struct words job = {.n = 0};
+    add_job_options(o, &job);
+    memcpy(argv + n, job.v, job.n * sizeof *argv);
+    n += job.n;
     for (uint32_t i = 0; i < o->headers.n; i++) {
         const char *equals = strchr(o->headers.v[i], '=');
         argv[n++] = SLICE_LIT("HEADER");
@@ -95,16 +113,20 @@ static bool put_line(struct publisher *p, const struct line *l, struct buf *out)
 
 static void show_id(struct publisher *p, uint64_t number, slice_t reply)
 {
-    struct reader r = reader_of(reply);
-    struct resp_value v;
-    if (!resp_next(&r, &v)) {
-        return;
+    bool is_unique = resp_first_value(reply).type == RT_MAP, is_merged = is_unique && resp_map_int(reply, "stored") == 0;
+    reply = is_unique ? resp_map_bytes(reply, "id") : reply;
+    struct resp_value v = resp_first_value(reply);
+    if (is_merged && !p->c->opt.quiet) {
+        fprintf(p->c->err, "synaxis: queue publish: line %" PRIu64 " was not stored, because a message with its unique key is waiting\n", number);
     }
-    if (p->c->opt.json) {
+    if (p->c->opt.wait_given) {
+        buf_printf(&p->awaited_id, "%.*s%c", (int)v.str.len, (const char *)v.str.ptr, 0);
+    } else if (p->c->opt.json) {
         struct buf b;
         buf_init(&b);
         resp_to_json(&b, reply, NULL);
-        fprintf(p->c->out, "{\"line\":%" PRIu64 ",\"id\":%.*s}\n", number, (int)b.len, (const char *)b.ptr);
+        fprintf(p->c->out, "{\"line\":%" PRIu64 ",\"id\":%.*s%s}\n", number, (int)b.len, (const char *)b.ptr,
+                !is_unique ? "" : is_merged ? ",\"stored\":false" : ",\"stored\":true");
         buf_fini(&b);
     } else if (p->single) {
         output_text(p->c->out, v.str);
@@ -287,6 +309,10 @@ static int check_options(struct cli *c)
         wrong = "--id is for one message given as an argument; lines have --id-prefix";
     } else if (o->nx && o->id == NULL && o->id_prefix == NULL) {
         wrong = "--nx needs --id or --id-prefix";
+    } else if (c->argc == 1 && (o->wait_given || o->after_batch != NULL)) {
+        wrong = "--wait and --after are for one message given as an argument";
+    } else if ((o->after_batch != NULL) != (o->count != CLI_UNSET)) {
+        wrong = "--after and --count need each other";
     } else if (o->key != NULL && o->key_sep != NULL) {
         wrong = "--key and --key-sep exclude each other";
     } else if (o->id_prefix != NULL && strlen(o->id_prefix) > 200) {
@@ -360,11 +386,15 @@ int cmd_queue_publish(struct cli *c)
             publish_file(p);
         }
         summary(p);
+        if (p->code == CLI_OK && c->opt.wait_given) {
+            p->code = queue_await_outcome(c, &p->client, (const char *)p->awaited_id.ptr);
+        }
         resp_client_fini(&p->client);
     }
     code = p->code;
     buf_fini(&p->in);
     buf_fini(&p->error);
+    buf_fini(&p->awaited_id);
     free(p);
     return code;
 }

@@ -50,6 +50,7 @@ static enum synaxis_status read_message(struct consumer *c, const struct synaxis
         list[i] = (struct synaxis_header){name != NULL ? name : "", value != NULL ? value : ""};
     }
     const char *key = field_text(fields, "key");
+    c->decides_outcome = synaxis_reply_field(fields, "outcome") != NULL;
     c->message = (struct synaxis_message){.id = id,
                                           .key = key != NULL && key[0] != '\0' ? key : NULL,
                                           .payload = payload->string,
@@ -66,6 +67,8 @@ void consumer_free_message(struct consumer *c)
     free(c->headers);
     c->reply = NULL;
     c->headers = NULL;
+    c->has_result = false;
+    buf_fini(&c->result);
 }
 
 struct worker_delivery consumer_delivery(const struct consumer *c)
@@ -259,12 +262,22 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
         words_add(&command, outcome == SYNAXIS_FATAL && !late ? "FATAL" : c->gave_up ? "SILENT" : "FAIL");
         words_add(&command, "REASON");
         words_bytes(&command, reason.len > 0 ? reason : slice_str(why));
+    } else if (c->has_result) {
+        bool fits = c->result.len <= LIMIT_VALUE_BYTES;
+        words_add(&command, "RESULT");
+        words_bytes(&command, fits ? buf_slice(&c->result) : SLICE_LIT("the result is larger than 1 MiB"));
+        words_text_option(&command, "TYPE", fits ? NULL : "invalid");
     }
     enum synaxis_status status = SYNAXIS_OK;
     for (uint64_t pause_ms = 0; d.commit != COMMIT_DONE;) {
         status =
             connection_request(c->connection, REQUEST_IDEMPOTENT, w->client->timeout_ms, command.v, command.n, &reply);
-        if (status == SYNAXIS_OK || !failed_for_lack_of_room() || !consumer_await_room(c, &pause_ms)) {
+        /* However late it is, an acknowledgement counts unless the message has been delivered again. */
+        bool is_unanswered = done && (status == SYNAXIS_UNAVAILABLE || status == SYNAXIS_UNKNOWN);
+        if (is_unanswered && !worker_is_stopping(w)) {
+            worker_stop_if_fatal(w, status); /* This reports the failure. */
+            poll(NULL, 0, RETRY_PAUSE_MS);
+        } else if (status == SYNAXIS_OK || !failed_for_lack_of_room() || !consumer_await_room(c, &pause_ms)) {
             break;
         }
     }
@@ -396,6 +409,13 @@ void worker_give_up(struct synaxis_message *message)
     struct consumer *c = (struct consumer *)message;
     c->gave_up = true;
     worker_stop_with(c->worker, SYNAXIS_OK);
+}
+
+struct buf *worker_result_of(struct synaxis_message *message)
+{
+    struct consumer *c = (struct consumer *)message;
+    c->has_result = c->decides_outcome;
+    return c->has_result ? &c->result : NULL;
 }
 
 enum synaxis_outcome synaxis_message_hand_back(struct synaxis_message *message)

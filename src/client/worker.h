@@ -63,6 +63,8 @@ struct consumer {
     /* The memory of `message`. It is still set if the handler has ended its thread. */
     struct synaxis_reply *reply;
     struct synaxis_header *headers;
+    bool decides_outcome, has_result; /* The acknowledgement decides an outcome, and carries `result`. */
+    struct buf result;
 
     _Atomic enum consumer_activity activity;
     _Atomic bool joining;            /* The worker is sending QUEUE.JOIN for `name`. */
@@ -152,6 +154,10 @@ void *consumer_run(void *arg);
 
 /* Returns a copy of the consumer's delivery. */
 struct worker_delivery consumer_delivery(const struct consumer *c);
+
+/* Returns the buffer for a result that the message's acknowledgement will store, or NULL if nobody has asked for one.
+ */
+struct buf *worker_result_of(struct synaxis_message *message);
 
 /* Frees the memory of the consumer's message. */
 void consumer_free_message(struct consumer *c);

@@ -507,7 +507,7 @@ static void questions_are_sent_as_they_are_meant(void **state)
         {"queue delete t --yes", "QUEUE.DELETE t"},
         {"queue list", "QUEUE.LIST"},
         {"-g g --timeout 2s queue --count=5 dlq t", "QUEUE.DLQ t GROUP g COUNT 5"},
-        {"queue groups t", "QUEUE.INFO t"}, /* It follows QUEUE.GROUPS. */
+        {"queue groups t", "QUEUE.GROUPS t"},
         {"queue lag t --group g", "QUEUE.LAG t GROUP g"},
         {"queue seek t BEGIN -g g", "QUEUE.SEEK t GROUP g BEGIN"},
         {"queue dlq t -g g --count 5", "QUEUE.DLQ t GROUP g COUNT 5"},

@@ -34,27 +34,6 @@ static bool find_name(slice_t rows, const char *key, const char *name, char simi
     return false;
 }
 
-/* Returns true if --group is known not to exist. `members` is the reply to QUEUE.GROUPS, which lacks a group that was
- * created by QUEUE.SEEK and has never had a consumer. Such a group has positions in the reply to QUEUE.INFO. */
-static bool is_group_missing(struct cli *c, struct resp_client *client, const char *topic, slice_t members,
-                             uint64_t deadline_ms, char similar[NAME_BYTES])
-{
-    const slice_t info[] = {SLICE_LIT("QUEUE.INFO"), slice_str(topic)};
-    slice_t reply, partitions;
-    if (resp_error_word(members).len > 0 || find_name(members, "group", c->opt.group, similar) ||
-        resp_call(client, deadline_ms, info, 2, &reply) != CALL_OK ||
-        !resp_map_value(reply, "partition_list", &partitions)) {
-        return false;
-    }
-    struct reader r = reader_of(partitions);
-    for (uint32_t left = resp_take_array(&r); left > 0; left--) {
-        if (find_name(resp_map_bytes(resp_take_value(&r), "groups"), "group", c->opt.group, similar)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static void warn(struct cli *c, bool creates, const char *what, const char *name, const char *similar)
 {
     fprintf(c->err,
@@ -88,7 +67,7 @@ int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *top
         if (!appeared) {
             warn(c, true, "topic", topic, similar);
         }
-    } else if (c->opt.group != NULL && is_group_missing(c, client, topic, reply, deadline_ms, similar) &&
+    } else if (c->opt.group != NULL && !resp_is_error(reply) && !find_name(reply, "group", c->opt.group, similar) &&
                (use != QUEUE_CREATES_TOPIC || similar[0] != '\0')) {
         warn(c, use != QUEUE_CREATES_NOTHING, "consumer group", c->opt.group, similar);
     }

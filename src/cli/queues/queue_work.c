@@ -6,6 +6,7 @@
 #include "cli/commands.h"
 #include "cli/process/supervisor.h"
 #include "cli/queue_output.h"
+#include "cli/queues/job_output.h"
 #include "client/worker.h"
 #include "utils/array.h"
 #include "utils/limits.h"
@@ -80,6 +81,7 @@ struct job {
     char **argv;
     struct environment environment;
     const struct synaxis_message *message;
+    int output; /* It replaces the standard output, unless it is -1. */
     sigset_t blocked;
 };
 
@@ -93,7 +95,8 @@ static void execute(void *arg)
     sigprocmask(SIG_SETMASK, &job->blocked, NULL);
     /* Unlike a pipe, a file in memory cannot be cut short by the worker's death, and need not be read. */
     int input = memfd_create("payload", 0);
-    if (input >= 0 && pwrite(input, m->payload, m->len, 0) == (ssize_t)m->len &&
+    if ((job->output < 0 || dup2(job->output, STDOUT_FILENO) >= 0) && input >= 0 &&
+        pwrite(input, m->payload, m->len, 0) == (ssize_t)m->len &&
         (input == STDIN_FILENO || (dup2(input, STDIN_FILENO) >= 0 && close(input) == 0))) {
         execvpe(job->argv[0], job->argv, job->environment.v);
     }
@@ -106,9 +109,10 @@ static uint64_t expiry_of(const struct synaxis_message *m)
 }
 
 /* Starts the command. Returns 0 or an errno. */
-static int start(const struct cli *c, const struct synaxis_message *m, struct supervisor *s)
+static int start(const struct cli *c, const struct synaxis_message *m, int output, struct supervisor *s)
 {
-    struct job job = {.argv = c->argv + 1, .environment = environment_for(c->argv[0], m), .message = m};
+    struct job job = {
+        .argv = c->argv + 1, .environment = environment_for(c->argv[0], m), .message = m, .output = output};
     pthread_sigmask(SIG_BLOCK, NULL, &job.blocked);
     const struct supervisor_options options = {
         .execute = execute, .arg = &job, .own_group = true, .grace_ms = c->opt.grace_ms, .expires_ms = expiry_of(m)};
@@ -145,6 +149,15 @@ static bool waits_for_terminal(const struct supervisor *s, struct synaxis_messag
     return m->reason[0] != '\0';
 }
 
+/* Returns true if m->reason is set, which it does if the command's output could not be passed on. */
+static bool output_has_failed(const struct job_output *o, struct synaxis_message *m)
+{
+    if (o->error != 0 && m->reason[0] == '\0') {
+        snprintf(m->reason, sizeof m->reason, "the command's output could not be written: %s", strerror(o->error));
+    }
+    return m->reason[0] != '\0';
+}
+
 /* Prints one line, from any thread. */
 static void report(const struct cli *c, const char *subject, const char *text)
 {
@@ -162,27 +175,36 @@ static void report(const struct cli *c, const char *subject, const char *text)
 static int run_job(const struct cli *c, struct synaxis_message *m, bool *postpones)
 {
     struct supervisor s;
-    int error = start(c, m, &s);
+    struct job_output output;
+    int error = job_output_open(&output, worker_result_of(m));
+    error = error != 0 ? error : start(c, m, output.ends[1], &s);
     if (error != 0) {
+        job_output_close(&output);
         return error;
     }
     uint64_t began_ms = now_ms();
     for (bool ended = false; !ended;) {
-        bool readable = poll(&(struct pollfd){.fd = s.fd, .events = POLLIN}, 1, TICK_MS) > 0;
+        struct pollfd events[] = {{.fd = s.fd, .events = POLLIN}, job_output_event(&output)};
+        poll(events, 2, TICK_MS);
+        if (events[1].revents != 0) {
+            job_output_step(&output);
+        }
         supervisor_set_expiry(&s, expiry_of(m));
-        if (readable) {
+        if (events[0].revents != 0) {
             ended = supervisor_has_ended(&s, c->opt.release_with_command ? DESCENDANTS_LEAVE : DESCENDANTS_AWAIT);
             if (!ended && supervisor_awaits_descendants(&s) && !c->opt.quiet) {
                 report(c, m->id,
                        "the command has exited; holding the message until its descendants have exited too, because "
                        "--release-with-command is not given");
             }
-        } else if (m->reason[0] == '\0' && (must_stop(&c->opt, m, began_ms) || waits_for_terminal(&s, m))) {
+        } else if (m->reason[0] == '\0' &&
+                   (must_stop(&c->opt, m, began_ms) || waits_for_terminal(&s, m) || output_has_failed(&output, m))) {
             supervisor_stop(&s);
         }
     }
     struct supervisor_result result = supervisor_finish(&s);
-    if (result.error != 0 || m->reason[0] != '\0' || (result.stopped && must_stop(&c->opt, m, began_ms))) {
+    job_output_close(&output);
+    if (result.error != 0 || output_has_failed(&output, m) || (result.stopped && must_stop(&c->opt, m, began_ms))) {
         return result.error;
     }
     if (result.stopped || result.escaped) {

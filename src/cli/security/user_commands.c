@@ -25,6 +25,7 @@ static const struct role {
     {"readonly", "%R~", false, "+@read +@cluster" DRIVER_RULES},
     {"locks", "~", false, "+@lock -lock.list -lock.waitgraph" DRIVER_RULES},
     {"producer", "%W~", false, "+queue.publish +queue.publishbatch" DRIVER_RULES},
+    {"caller", "~", false, "+queue.publish +queue.publishbatch +queue.state +queue.describe +queue.wait" DRIVER_RULES},
     {"consumer", "%R~", false, "+@queue" DRIVER_RULES},
     {"admin", "~", true, "+@all"},
 };

@@ -56,10 +56,11 @@ def test_consume_outlasts_a_stalled_reader():
     with shell() as sh:
         sh.send('QUEUE.CREATE', 'orders', 'PARTITIONS', 1, 'BACKOFF', 1)
         [line] = publish(sh, 1, 200_000)
-        consumer, pipe = stalled_consumer(sh, '--visibility 100ms --count 2')
+        consumer, pipe = stalled_consumer(sh, '--visibility 100ms --count 1')
         wait_for('the delivery to time out', lambda: sh.send('QUEUE.LAG', 'orders', 'GROUP', 'archive')['in_flight'] == 0)
-        assert pipe.read().split() == [line, line]
-        assert 'too late' in finish(consumer)
+        assert pipe.read().split() == [line]
+        finish(consumer)
+        assert sh.stored('orders') == 0  # Nobody else had received the message, so the late acknowledgement counts.
 
 
 def test_an_interrupted_consume_acknowledges_only_whole_lines():

@@ -24,6 +24,7 @@ COMMANDS = {
     '--role app': ('PUBLISH any x', 'FLUSHALL'),
     '--role consumer mail': ('QUEUE.CONSUME mail GROUP g CONSUMER c', 'QUEUE.PUBLISH mail x'),
     '--role producer mail': ('QUEUE.PUBLISH mail x', 'QUEUE.CONSUME mail GROUP g CONSUMER c'),
+    '--role caller mail': ('QUEUE.PUBLISH mail x OUTCOME 1000', 'QUEUE.CONSUME mail GROUP g CONSUMER c'),
     "--role locks 'job:*'": ('LOCK.ACQUIRE job:1 SHARED', 'LOCK.ACQUIRE other EXCLUSIVE'),
     '--role readonly': ('GET orders:1', 'SET any x'),
     '--role admin': ('SET any x', None),
