@@ -99,10 +99,8 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
         queue_put_control(b, &(struct queue_control){.topic = topic, .action = CONTROL_PAUSE, .group = name});
         break;
     case QUEUE_OP_MEMORY:
-        buf_put_u8(b, 0);
-        break;
     case QUEUE_OP_EVICT:
-        queue_put_evict(b, 0, (struct outcome_usage){0});
+        kind == QUEUE_OP_EVICT ? queue_put_evict(b, 0, (struct outcome_usage){0}) : buf_put_u8(b, 0);
         break;
     case QUEUE_OP_TRIM:
     case QUEUE_OP_PURGE:
@@ -127,8 +125,7 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
             b, &(struct queue_again){.topic = topic, .group = name, .consumer = name, .n = 1, .offsets = offset});
         break;
     case QUEUE_OP_TICK:
-    case QUEUE_OP_MAX:
-        break;
+    case QUEUE_OP_MAX:;
     }
 }
 

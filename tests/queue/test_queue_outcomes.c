@@ -94,6 +94,7 @@ static void publish(struct trial *t)
         j->options.after = (struct name_digest){2 * t->n_jobs + 1, 0};
         j->options.batch_size = draw(t, 5);
         it.delay_ms = BATCH_DELAY_MS;
+        it.key_hash = 0;
     } else if (kind > 7) {
         j->options.unique = (struct name_digest){2 * draw(t, 3) + 1, 0};
     }
@@ -341,6 +342,11 @@ static void run(uint64_t seed)
     }
     for (uint32_t i = 0; i < t->n_jobs; i++) {
         syn_assert(t->jobs[i].outcome != 0);
+    }
+    world_tick(&t->w, 5000); /* The short outcomes go although older ones stay. */
+    for (uint32_t i = 0; i < t->n_jobs; i++) {
+        const struct partition *p = topic_part(topic_find(t->w.sm, WORLD_TOPIC), t->jobs[i].name.partition);
+        syn_assert(t->jobs[i].options.outcome_ms == HOUR_MS || outcome_find(p, t->jobs[i].name.offset) == NULL);
     }
     world_tick(&t->w, 2 * (uint64_t)HOUR_MS);
     syn_assert(t->w.sm->outcome_usage[0].memory == 0 && t->w.sm->batches.count == 0);

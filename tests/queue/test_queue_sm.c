@@ -187,7 +187,7 @@ static void a_failed_message_comes_back_after_its_backoff_and_dies_at_the_limit(
     assert_int_equal(d.deliveries, 3);
     world_tick(&w, 30000);
     assert_int_equal(world_group(&w, 0, "g").dead, 1); /* Q8 */
-    assert_int_equal(world_ack(&w, "g", d.receipt), SETTLE_STALE);
+    assert_int_equal(world_nack(&w, "g", d.receipt, NACK_FAIL, 0), SETTLE_STALE);
     assert_int_equal(claim1("a", 1).receipt.offset, 1);
     assert_int_equal(world_part(&w, 0).start, 0);
     assert_true(queue_sm_needs(w.sm, WORLD_TOPIC, 0, 0, 0));
@@ -284,7 +284,7 @@ static void what_a_consumer_has_in_hand_is_its_own_until_the_deadline(void **sta
     assert_int_equal(world_ack(&w, "g", first.receipt), wanted);
     world_tick(&w, 30000);
     world_tick(&w, 1000);
-    assert_int_equal(world_ack(&w, "g", second.receipt), SETTLE_STALE);
+    assert_int_equal(world_nack(&w, "g", second.receipt, NACK_FATAL, 0), SETTLE_STALE);
     struct delivery again = claim1("b", 5);
     assert_true(again.receipt.offset == (wanted == SETTLE_OK ? 1 : 0) && again.deliveries == 2);
     assert_int_equal(world_ack(&w, "g", second.receipt), SETTLE_STALE);
@@ -296,7 +296,7 @@ static void a_former_delivery_cannot_acknowledge(void **state)
     publish(1);
     struct delivery first = claim1("a", 1);
     world_tick(&w, 30000);
-    assert_int_equal(world_ack(&w, "g", first.receipt), SETTLE_STALE);
+    assert_int_equal(world_nack(&w, "g", first.receipt, NACK_FATAL, 0), SETTLE_STALE);
     world_tick(&w, 1000);
     struct delivery second = claim1("a", 1);
     assert_true(second.receipt.delivery > first.receipt.delivery);

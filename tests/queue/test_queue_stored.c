@@ -1,11 +1,12 @@
 /* Tests that all operations agree on which messages are stored. Two machines get the same random operations, but only
  * one of them gets the claims that deliver nothing. Both must store the same messages, and a consumer group must
- * receive exactly those from the target of its seek on.
+ * receive exactly those from the target of its seek on, and the earlier ones that the seek has spared.
  *
  * test_queue_stored [LAST_SEED [FIRST_SEED]] */
 #include "queue_world.h"
 
 #include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_stored.h"
 #include "utils/prng.h"
 
@@ -174,8 +175,14 @@ static void check_replay(struct run *r)
 {
     uint64_t from = below(r, r->end + 1), expected = stored(r) >> from << from, received = 0;
     seek(r, 0, from);
+    const struct position *pos =
+        position_find(r->w.sm, topic_part(topic_find(r->w.sm, WORLD_TOPIC), 0), slice_str(NAMES[0]));
+    for (uint64_t offset = 0; offset < from; offset++) {
+        expected |= (uint64_t)(position_has_unfinished(pos, offset) && stored(r) >> offset & 1) << offset;
+    }
     r->config.retention_bytes = 0;
     set_max_age(r, 0);
+    world_tick(&r->w, DELAY_MS);
     world_tick(&r->w, DELAY_MS);
     for (uint64_t one; (one = claim(r, 0, 1)) != 0; received |= one) {
         assert_int_equal(received & one, 0);

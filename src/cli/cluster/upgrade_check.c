@@ -23,6 +23,8 @@ static const struct {
     {13, "A node that starts with an edited ACL_FILE refuses clients until it gets ACL LOAD or ACL SAVE."},
     {13, "A client that reads a blocking pop's reply slowly keeps its element, instead of being disconnected."},
     {13, "PUBLISH and PUBSUB NUMSUB in scripts count the subscribers of any number of channels."},
+    {13, "QUEUE.SEEK to an offset or a time keeps earlier messages that are delayed, in flight or retrying."},
+    {13, "A receipt whose visibility timeout has passed acknowledges its message until that is delivered again."},
     {13, "If a command fails in a transaction or script with QUEUE.ACK, the message becomes a dead letter."},
 };
 

@@ -117,7 +117,7 @@ def test_a_later_wait_ends_the_earlier_one():
         waiter.send(encode(*wait_command(0, first)))
         client.cmd('QUEUE.DELETE', 'jobs')
         assert ended(waiter.cmd_reply()) == {first: 'unknown'}
-        assert ended(waiter.cmd(*wait_command(0, 'a:0:0', 'b:0:0'))) == {'a:0:0': 'unknown', 'b:0:0': 'unknown'}
+        assert ended(waiter.cmd(*wait_command(0, 'a:0:0', 'a:0:1', 'b:0:0'))) == {'a:0:0': 'unknown', 'a:0:1': 'unknown'}
 
 
 def test_an_early_acknowledgement_is_final():
@@ -218,3 +218,26 @@ def test_a_seek_keeps_delayed_and_unfinished_messages():
             client.cmd('QUEUE.SEEK', *GROUP, 'OFFSET', later.split(':')[2])
             expected = 'in_flight' if is_backwards else 'skipped'
             assert states(client, running, delayed, earlier, later) == f'in_flight delayed {expected} ready'
+
+
+def test_a_seek_keeps_a_reminder_that_is_due_and_can_be_repeated():
+    with started('PARTITIONS', 1) as (_, client):
+        reminder, backlog, later = enqueue(client, 'DELAY', 1), enqueue(client), enqueue(client)
+        wait_for('the reminder to be due', lambda: states(client, reminder) == 'ready')
+        for _ in range(2):
+            client.cmd('QUEUE.SEEK', *GROUP, 'OFFSET', later.split(':')[2])
+            assert states(client, reminder, backlog, later) == 'ready skipped ready'
+
+
+def test_an_early_acknowledgement_after_the_timeout_keeps_the_result():
+    with started('MAXDELIVER', 1) as (_, client):
+        job, delivery = enqueue(client), receive(client, 'VISIBILITY', 10)
+        assert ended(client.cmd(*wait_command(0, job))) == {job: 'dead'}
+        assert client.cmd('QUEUE.ACK', *GROUP, delivery['receipt'], 'EARLY', delivery['receipt'], 'RESULT', 'late') == 2
+        assert describe(client, job)['result'] == 'late'
+
+
+def test_the_last_message_of_a_batch_cannot_block_an_ordered_key():
+    with started('ORDERED', 'key') as (_, client):
+        expect_error('ERR', enqueue, client, 'AFTER', 'import', 1, 'KEY', 'ann')
+        assert states(client, enqueue(client, 'AFTER', 'import', 1)) == 'waiting'

@@ -347,7 +347,8 @@ static const struct command ROWS[] = {
     {"QUEUE.EXTEND", -6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Sets the visibility deadline of a delivery to the given number of milliseconds from the present, and may store its progress.",
      "topic GROUP group receipt milliseconds [PROGRESS progress]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_extend_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
-     "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds). A bare number from 10^12 on is a time. A time in another unit is refused.",
+     "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds). A bare number from 10^12 on is a time. A time in another unit is refused. "
+     "A seek backwards drops nothing. A seek forwards skips the earlier messages that had no DELAY and were never delivered, and END skips all but dead letters.",
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.FORGET", 4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_forget, "queue",
      "Deletes a consumer group that has no members, with its dead letters. Its unfinished messages stay if another consumer group needs them, or if it was the last.", "topic GROUP group", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},

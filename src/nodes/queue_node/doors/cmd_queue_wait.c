@@ -242,12 +242,15 @@ static int by_raft_group(const void *a, const void *b)
 }
 
 /* Parses `count` pairs of a topic and a message ID from argv[first] on. Returns NULL if the call was refused, or was
- * put off until a topic is known. The caller frees the array. */
-static struct asked_message *arg_messages(struct call *c, uint32_t first, uint32_t count, enum topic_want want)
+ * put off until a topic is known. The caller frees the array.
+ *
+ * It stops after the messages of a missing topic, and lowers *count. A node does not remember that a topic is missing,
+ * so looking for a second one would run the call again, which would look for the first. */
+static struct asked_message *arg_messages(struct call *c, uint32_t first, uint32_t *count, enum topic_want want)
 {
-    struct asked_message *messages = xcalloc(count, sizeof *messages);
+    struct asked_message *messages = xcalloc(*count, sizeof *messages);
     const struct topic_ref *t = NULL;
-    for (uint32_t i = 0, at = first; i < count; i++, at += 2) {
+    for (uint32_t i = 0, at = first; i < *count; i++, at += 2) {
         struct asked_message *m = &messages[i];
         slice_t topic = c->argv[at], id = c->argv[at + 1], named;
         if (!get_message_id(id, &named, &m->name.partition, &m->name.offset) ||
@@ -258,6 +261,9 @@ static struct asked_message *arg_messages(struct call *c, uint32_t first, uint32
                        shown_length(id), (const char *)id.ptr, shown_length(topic), (const char *)topic.ptr);
         } else if (i > 0 && slice_eq(topic, c->argv[at - 2])) {
             m->topic_at = at;
+        } else if (i > 0 && t == NULL) {
+            *count = i;
+            break;
         } else {
             c->missing = false;
             t = call_topic(c, topic, want);
@@ -270,7 +276,7 @@ static struct asked_message *arg_messages(struct call *c, uint32_t first, uint32
         m->name.topic = t != NULL ? t->id : 0;
         m->raft_group = t != NULL ? t->groups[m->name.partition % t->config.partitions] : 0;
     }
-    qsort(messages, count, sizeof *messages, by_raft_group);
+    qsort(messages, *count, sizeof *messages, by_raft_group);
     return messages;
 }
 
@@ -299,7 +305,7 @@ static void handle_queue_describe(struct call *c)
             valid = arg_unknown(c, c->argv[i]);
         }
     }
-    struct asked_message *message = valid ? arg_messages(c, 1, 1, WANT_TOPIC) : NULL;
+    struct asked_message *message = valid ? arg_messages(c, 1, &(uint32_t){1}, WANT_TOPIC) : NULL;
     if (message != NULL) {
         struct description_call *w = description_call_new(c, message, 1);
         w->group = group_at > 0 ? w->call->call.argv[group_at] : SLICE_NONE;
@@ -343,7 +349,7 @@ static void handle_queue_wait(struct call *c)
         return;
     }
     bool is_replaced = replace_earlier_wait(c);
-    struct asked_message *messages = arg_messages(c, 2, count, WANT_IF_THERE);
+    struct asked_message *messages = arg_messages(c, 2, &count, WANT_IF_THERE);
     if (messages == NULL) {
         return;
     }

@@ -41,6 +41,9 @@ enum publish_status batches_admit(const struct queue_sm *sm, const struct topic 
     if ((o.batch.key != 0 || o.after.key != 0) && t->n_parts < t->config.partitions) {
         return PUBLISH_IS_SPREAD;
     }
+    if (o.after.key != 0 && it->key_hash != 0 && t->config.ordered) {
+        return PUBLISH_HOLDS_KEY;
+    }
     if (o.batch.key != 0 && !admits_member(sm, scoped_name(t, it, o.batch), planned)) {
         return PUBLISH_NO_BATCH;
     }
@@ -65,6 +68,10 @@ const char *job_refusal(enum publish_status status)
     case PUBLISH_IS_SPREAD:
         return "-CROSSGROUP the topics of a batch must be in one Raft group, and this one is spread: nothing was done, "
                "use topics with the same {tag}\r\n";
+    case PUBLISH_HOLDS_KEY:
+        return "-ERR in an ORDERED topic, the last message of a batch would block the members that have its KEY: "
+               "nothing "
+               "was done, leave out its KEY\r\n";
     case PUBLISH_BATCH_EXISTS:
         return "-DUPLICATE an open batch has this name: nothing was done, choose another name\r\n";
     default:

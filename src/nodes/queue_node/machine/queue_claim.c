@@ -13,6 +13,7 @@
 #include "nodes/queue_node/machine/queue_limits.h"
 #include "nodes/queue_node/machine/queue_retries.h"
 
+#include "utils/compare.h"
 #include "utils/hash.h"
 #include "utils/version_limits.h"
 
@@ -43,8 +44,11 @@ bool pend_exhausted(const struct pend *r)
     return max > 0 && pend_attempts(r) >= max + (MUTANT("Q8") ? 1 : 0);
 }
 
-static void count_delivery(struct queue_sm *sm, struct position *pos, struct stream_id id, bool again)
+static void count_delivery(struct queue_sm *sm, struct position *pos, uint64_t offset, struct stream_id id, bool again)
 {
+    if (offset + 2 > pos->reached && sm->cluster_version >= FEATURE_SPARING_SEEKS && !pos->part->topic->config.stream) {
+        pos->reached = 1 + (pos->reached != 0 ? offset + 1 : max_u64(position_reached(sm, pos), offset + 1));
+    }
     pos->delivered++;
     pos->redelivered += again;
     sm->stats.delivered++;
@@ -79,7 +83,7 @@ static void deliver(struct queue_sm *sm, struct claiming *cl, struct pend *r)
     r->delivered_ms = sm->time_ms;
     r->visibility_ms = cl->visibility_ms;
     r->not_before_ms = 0;
-    count_delivery(sm, cl->pos, r->id, again);
+    count_delivery(sm, cl->pos, r->offset, r->id, again);
     put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id, r->ending, cl->pos->part->jobs != NULL && job_on_delivery(sm, r));
     if (cl->op->no_ack) {
         job_finish(sm, r, JOB_SUCCEEDED, NULL);
@@ -137,6 +141,7 @@ static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t off
     if (cl->lookahead > 0 && position_would_block(sm, pos, offset, priority) && --cl->lookahead == 0) {
         cl->barrier = 0;
     }
+    bool was_delayed = delayed_was_asked(sm, d);
     if (d != NULL && d->is_due) {
         /* MAXAGE needs the due time for as long as the message waits for its key. */
         if (!part_includes_held(sm, p) || !topic_is_log(p->topic) || !position_would_block(sm, pos, offset, priority)) {
@@ -150,7 +155,7 @@ static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t off
     struct message_key key = part_message_key(p, offset);
     if (cl->op->no_ack && d == NULL && key.hash == 0 && job_request(p, offset) == NULL) {
         part_note_departure(sm, p, offset, offset + 1);
-        count_delivery(sm, pos, id, false);
+        count_delivery(sm, pos, offset, id, false);
         put_delivery(cl, offset, ++p->deliveries, 1, id, ENDING_UNKNOWN, false);
         return;
     }
@@ -158,6 +163,7 @@ static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t off
     r->priority = priority;
     r->size = part_message_size(p, offset) & SIZE_MAX_UNITS;
     r->not_before_ms = d != NULL ? d->due_ms : 0;
+    r->was_delayed = was_delayed;
     r->key = key.hash;
     r->key_digest = key.digest;
     if (!pend_take_key(sm, r)) {
@@ -175,7 +181,7 @@ static void claim_again(struct queue_sm *sm, struct claiming *cl, struct pend *r
 {
     cl->pos->next++;
     if (r->state == PEND_IN_FLIGHT && cl->op->no_ack && sm->cluster_version >= FEATURE_REDELIVERY) { /* it stays pending, with whoever has it */
-        count_delivery(sm, cl->pos, r->id, true);
+        count_delivery(sm, cl->pos, r->offset, r->id, true);
         put_delivery(cl, r->offset, ++cl->pos->part->deliveries, 1, r->id, ENDING_UNKNOWN, false);
     } else if (r->state == PEND_IN_FLIGHT) {
         pend_leave(sm, r);

@@ -3,6 +3,7 @@
  * For each ORDERED key, a position has either one deferred message or a chain of pends, but never both. */
 #include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_priority.h"
 
@@ -56,6 +57,9 @@ void position_set_deferred(struct queue_sm *sm, struct position *pos, struct del
         delayed_update_tree(d);
     }
     position_count_deferred(pos, d, defers ? 1 : -1);
+    if (!defers) {
+        part_note_departure(sm, pos->part, d->offset, d->offset + 1);
+    }
 }
 
 bool position_can_defer(const struct queue_sm *sm, const struct position *pos, const struct delayed *d)
@@ -73,6 +77,7 @@ static struct pend *new_pend(struct queue_sm *sm, struct position *pos, struct d
     r->priority = d->priority;
     r->size = d->size & SIZE_MAX_UNITS;
     r->not_before_ms = d->due_ms;
+    r->was_delayed = delayed_was_asked(sm, d);
     r->key = d->key.hash;
     r->key_digest = d->key.digest;
     if (delayed_has_slot(d, pos->slot)) {
@@ -176,14 +181,14 @@ void position_adopt_delayed(struct queue_sm *sm, struct position *pos, uint64_t 
     delays_end_bulk(pos->part);
 }
 
-void position_forget_deferred(struct queue_sm *sm, struct position *pos, uint64_t place)
+void position_forget_deferred(struct queue_sm *sm, struct position *pos, uint64_t place, bool spares_delayed)
 {
     delays_begin_bulk(pos->part);
     delayed_each (d, pos->part, pos->n_deferred > 0 ? 0 : pos->part->end) {
         if (!delayed_has_slot(d, pos->slot)) {
             continue;
         }
-        if (d->offset < place || !position_has_taken(pos, d->offset)) {
+        if ((d->offset < place && (!spares_delayed || d->is_stand_in)) || !position_has_taken(pos, d->offset)) {
             position_set_deferred(sm, pos, d, false);
             delayed_release(sm, d);
         } else if (!position_can_defer(sm, pos, d)) {

@@ -40,6 +40,7 @@ struct delayed {
     uint8_t priority;
     bool is_due : 1;
     bool has_own_age : 1; /* The age of its mark does not cover its delay. */
+    bool is_stand_in : 1; /* Its message had no DELAY: delays_add_for_pends() made it. */
     bool is_spared : 1;   /* A floor has passed it, and it stays stored even if no position holds it. */
     bool gone : 1;        /* It is in no tree, and waits to be removed from partition.delayed. */
 };

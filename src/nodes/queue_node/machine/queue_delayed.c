@@ -240,6 +240,8 @@ void delays_add_for_pends(struct queue_sm *sm, const struct position *pos)
                                       .due_bytes = p->bytes_total,
                                       .is_due = due_ms <= sm->time_ms,
                                       .has_own_age = true,
+                                      .is_stand_in = sm->cluster_version >= FEATURE_SPARING_SEEKS && !r->was_delayed &&
+                                                     due_ms <= sm->time_ms,
                                       .is_spared = true});
     }
     if (p->delayed.len > sorted) {

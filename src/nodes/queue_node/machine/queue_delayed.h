@@ -34,6 +34,12 @@ struct delayed *delayed_next(const struct partition *p, struct delayed_cursor *c
 /* Returns the record of a message, which may be due, or NULL. */
 struct delayed *part_delayed(const struct partition *p, uint64_t offset);
 
+/* Returns true if there is a record, and its message was published with DELAY. */
+static inline bool delayed_was_asked(const struct queue_sm *sm, const struct delayed *d)
+{
+    return d != NULL && !d->is_stand_in && sm->cluster_version >= FEATURE_SPARING_SEEKS;
+}
+
 /* Adds a copy of `fields` after all other records, and arms its timer unless it is due. */
 struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const struct delayed *fields);
 
@@ -139,9 +145,9 @@ struct pend *position_next_available(struct queue_sm *sm, struct position *pos, 
 /* Gives a position the messages from an offset on that records hold. Call position_ready_new() next. */
 void position_adopt_delayed(struct queue_sm *sm, struct position *pos, uint64_t from, bool only_spared);
 
-/* Forgets the deferred messages below `place`, and those that the position has yet to take after it was moved. Call
- * position_ready_new() next. */
-void position_forget_deferred(struct queue_sm *sm, struct position *pos, uint64_t place);
+/* Forgets the deferred messages below `place`, and those that the position has yet to take after it was moved. With
+ * `spares_delayed`, it keeps those below `place` that were published with DELAY. Call position_ready_new() next. */
+void position_forget_deferred(struct queue_sm *sm, struct position *pos, uint64_t place, bool spares_delayed);
 
 /* --- Snapshots (queue_delayed_snapshot.c) */
 

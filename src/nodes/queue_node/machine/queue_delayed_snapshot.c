@@ -6,6 +6,7 @@
 
 /* The flags share a byte with the priority. IS_DUE, HAS_KEY and HAS_SIZE announce further fields. */
 enum { PRIORITY_MASK = 3, IS_DUE = 4, HAS_OWN_AGE = 8, IS_SPARED = 16, HAS_KEY = 32, HAS_SIZE = 64 };
+enum { IS_STAND_IN = 128 };
 _Static_assert((int)LIMIT_PRIORITY == (int)PRIORITY_MASK, "a priority has two bits");
 
 void delayed_put(const struct delayed *d, struct buf *out)
@@ -14,8 +15,8 @@ void delayed_put(const struct delayed *d, struct buf *out)
     buf_put_u64(out, d->due_ms);
     stream_id_write(out, d->id);
     buf_put_u8(out, (uint8_t)(d->priority | (d->is_due ? IS_DUE : 0) | (d->has_own_age ? HAS_OWN_AGE : 0) |
-                              (d->is_spared ? IS_SPARED : 0) | (d->key.hash != 0 ? HAS_KEY : 0) |
-                              (d->size > 0 ? HAS_SIZE : 0)));
+                              (d->is_spared ? IS_SPARED : 0) | (d->is_stand_in ? IS_STAND_IN : 0) |
+                              (d->key.hash != 0 ? HAS_KEY : 0) | (d->size > 0 ? HAS_SIZE : 0)));
     if (d->size > 0) {
         buf_put_u16(out, d->size);
     }
@@ -46,6 +47,7 @@ bool delayed_load(struct queue_sm *sm, struct partition *p, struct reader *r)
     d.is_due = flags & IS_DUE;
     d.has_own_age = flags & HAS_OWN_AGE;
     d.is_spared = flags & IS_SPARED;
+    d.is_stand_in = flags & IS_STAND_IN;
     d.size = flags & HAS_SIZE ? reader_u16(r) : 0;
     d.due_bytes = d.is_due ? reader_u64(r) : 0;
     if (flags & HAS_KEY) {

@@ -73,17 +73,19 @@ static struct outcome_place place_of(const struct partition *p, const struct out
 static bool find_before(const struct partition *p, struct outcome_place before, struct outcome_place *found)
 {
     const struct row_table *outcomes = job_table(p, JOB_OUTCOMES);
-    uint64_t high = outcomes->count > 0 ? p->jobs->next_number : 0, first = high - outcomes->count, low = first;
+    uint64_t low = 0, high = outcomes->count > 0 ? p->jobs->next_number : 0;
     while (low < high) {
-        struct outcome o = outcome_unpack(rows_find(outcomes, low + (high - low) / 2));
+        uint64_t middle = low + (high - low) / 2;
+        const struct outcome_row *row = rows_from(outcomes, middle);
+        struct outcome o = row != NULL ? outcome_unpack(row) : (struct outcome){0};
         *found = place_of(p, &o);
-        if (outcome_place_compare(found, &before) < 0) {
+        if (row != NULL && outcome_place_compare(found, &before) < 0) {
             low = o.number + 1;
         } else {
-            high = o.number;
+            high = middle;
         }
     }
-    if (low == first) {
+    if (low == 0) {
         return false;
     }
     struct outcome o = outcome_unpack(rows_find(outcomes, low - 1));

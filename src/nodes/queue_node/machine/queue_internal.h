@@ -82,7 +82,9 @@ struct pend {
     uint32_t deliveries;
     uint32_t key;              /* 0: none, or the topic is not ORDERED */
     uint32_t saved;            /* as in struct snap_item */
-    uint8_t state : 5;
+    uint8_t state : 3;
+    bool was_delayed : 1;      /* It was published with DELAY (FEATURE_SPARING_SEEKS). */
+    bool has_timed_out : 1;    /* Its newest delivery has, so that its receipt can still acknowledge it (FEATURE_LATE_ACKS). */
     uint8_t ending : 2;        /* an enum delivery_ending */
     bool is_kept : 1;          /* The QUEUE_OP_RELEASE that is being applied leaves it in flight. */
     uint8_t priority;
@@ -131,6 +133,7 @@ struct position {
     struct consumer *owner;    /* of that generation; NULL: none yet, or it left; streams have none */
     uint64_t next;
     uint64_t lane_next[PRIORITIES]; /* The messages of a priority below this offset are taken too (queue_priority.h). */
+    uint64_t reached;          /* 0 until FEATURE_SPARING_SEEKS has set it; then 1 plus what position_reached() returns */
     uint64_t subscribed_as_of; /* the highest queue_group.as_of of its subscriptions */
     struct map pends_by_offset;
     struct list pends;
@@ -668,6 +671,8 @@ void queue_op_set_id(struct queue_sm *sm, struct reader *r);
 /* queue_seek.c */
 /* Returns the first offset from the floor on at which a position that is moved there continues. */
 uint64_t part_seek_target(const struct partition *p, enum seek_to to, uint64_t offset);
+/* Returns the offset after the newest message that a position in a topic has received. The place of a seek counts as the newest one. */
+uint64_t position_reached(const struct queue_sm *sm, const struct position *pos);
 void queue_op_seek(struct queue_sm *sm, struct reader *r);
 
 /* queue_snapshot.c */

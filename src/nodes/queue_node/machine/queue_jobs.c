@@ -11,6 +11,10 @@
 #include "nodes/queue_node/machine/queue_unique.h"
 #include "utils/array.h"
 #include "utils/compare.h"
+#include "utils/number.h"
+
+#include <inttypes.h>
+#include <stdio.h>
 
 struct departure {
     uint64_t from, to;
@@ -28,7 +32,7 @@ const struct row_table *job_table(const struct partition *p, enum job_table whic
 struct row_table *job_table_for_change(struct queue_sm *sm, struct partition *p, enum job_table which)
 {
     static const uint32_t ROW_BYTES[JOB_STORED_TABLES] = {sizeof(struct request_run), sizeof(struct outcome_row),
-                                                          sizeof(struct offset_run), sizeof(struct index_row),
+                                                          sizeof(struct offset_run), sizeof(struct outcome_cursors),
                                                           sizeof(struct unique_row)};
     if (p->jobs == NULL) {
         p->jobs = xcalloc(1, sizeof *p->jobs);
@@ -295,6 +299,21 @@ void job_set_progress(struct queue_sm *sm, struct pend *r, slice_t progress)
 void job_acknowledge_early(struct queue_sm *sm, struct pend *r)
 {
     queue_snap_pend(sm, r);
+    if (r->state != PEND_IN_FLIGHT) {
+        /* A receipt does not name its consumer, so a new one stands in. The finished message needs its key no more. */
+        char name[sizeof "late-" + NUMBER_DIGITS_MAX];
+        int len = snprintf(name, sizeof name, "late-%" PRIu64, r->delivery);
+        struct consumer *c = consumer_get(sm, r->pos, slice_of(name, (size_t)len));
+        if (c->n_pends > 0) { /* A client has chosen that name. */
+            pend_acknowledge(sm, r, NULL);
+            return;
+        }
+        pend_leave(sm, r);
+        pend_drop_key(sm, r);
+        r->key = 0;
+        r->key_digest = r->not_before_ms = 0;
+        pend_set_in_flight(sm, r, c, add_sat(sm->time_ms, r->visibility_ms));
+    }
     (r->job != NULL ? r->job : pend_resize_job(sm, r, SLICE_NONE))->is_acknowledged = true;
 }
 
@@ -396,11 +415,18 @@ void jobs_note_departure(struct queue_sm *sm, struct partition *p, uint64_t from
     part_dirty(sm, p);
 }
 
+/* Returns the offset from which a request's consumer group has taken only messages with a priority. */
+static uint64_t first_untaken(const struct partition *p, uint64_t group)
+{
+    const struct position *named = position_by_digest(p, group);
+    return named != NULL ? named->next : group == 0 && p->n_positions > 0 ? part_min_next(p) : p->floor;
+}
+
 /* Returns the first offset from `from` on whose message may be unfinished for a request's consumer group. */
 static uint64_t next_candidate(const struct partition *p, uint64_t group, uint64_t from)
 {
     const struct position *named = position_by_digest(p, group);
-    uint64_t next = named != NULL ? named->next : group == 0 && p->n_positions > 0 ? part_min_next(p) : p->floor;
+    uint64_t next = first_untaken(p, group);
     if (from >= next) {
         return from;
     }
@@ -414,15 +440,14 @@ static uint64_t next_candidate(const struct partition *p, uint64_t group, uint64
     return next;
 }
 
-/* Returns the first offset from `from` on whose message may be gone. Beyond all cursors, only erased ones are. */
+/* Returns the first offset from `from` on whose message may be gone. */
 static uint64_t next_suspect(const struct partition *p, uint64_t group, uint64_t from)
 {
-    const struct position *named = position_by_digest(p, group);
-    uint64_t untouched = named != NULL ? named->next : group == 0 && p->n_positions > 0 ? part_min_next(p) : p->floor;
+    if (from < first_untaken(p, group)) {
+        return from;
+    }
     size_t hole = part_erased_from(p, from);
-    return p->lanes != NULL || from < untouched ? from
-           : hole < p->erased.len               ? offset_set_at(&p->erased, hole)
-                                                : p->end;
+    return min_u64(hole < p->erased.len ? offset_set_at(&p->erased, hole) : p->end, lanes_first_from(p, from));
 }
 
 /* Ends the requested messages in a range that are gone. Consecutive ones share an outcome. */

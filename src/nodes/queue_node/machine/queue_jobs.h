@@ -15,7 +15,7 @@ enum job_table {
     JOB_REQUESTS,  /* struct request_run */
     JOB_OUTCOMES,  /* struct outcome_row (queue_outcomes.h) */
     JOB_FORGOTTEN, /* struct offset_run: the messages whose outcomes are gone */
-    JOB_COUNTER,   /* one struct index_row with the key 0: the number after that of the last forgotten outcome */
+    JOB_CURSORS,   /* one struct outcome_cursors (queue_outcomes.h), or none */
     JOB_UNIQUES,   /* struct unique_row (queue_unique.h) */
     JOB_STORED_TABLES,
     /* The others have a struct index_row for each row of a stored table. */
@@ -92,7 +92,7 @@ bool job_on_delivery(struct queue_sm *sm, struct pend *r);
 /* Replaces a pend's progress. While memory is full, progress that would take more is dropped. */
 void job_set_progress(struct queue_sm *sm, struct pend *r, slice_t progress);
 
-/* Implements the option EARLY for a pend in flight. */
+/* Implements the option EARLY. A delivery that has timed out is in flight again afterwards. */
 void job_acknowledge_early(struct queue_sm *sm, struct pend *r);
 
 static inline bool pend_is_acknowledged(const struct pend *r)

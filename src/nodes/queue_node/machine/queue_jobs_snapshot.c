@@ -3,6 +3,7 @@
 #include "nodes/queue_node/machine/queue_outcomes.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_unique.h"
+#include "utils/compare.h"
 
 void jobs_init(struct queue_sm *sm)
 {
@@ -116,13 +117,14 @@ static bool add_to_index(struct row_table *index, uint64_t key, uint64_t value)
 static bool index_partition(struct queue_sm *sm, struct part_jobs *jobs)
 {
     struct partition *p = jobs->part;
-    const struct index_row *counter = rows_find(&jobs->tables[JOB_COUNTER], 0);
-    jobs->next_number = counter != NULL ? counter->value : 0;
-    bool ok = jobs->tables[JOB_COUNTER].count == (counter != NULL) && jobs->next_number < INT64_MAX;
+    const struct outcome_cursors *cursors = rows_find(&jobs->tables[JOB_CURSORS], 0);
+    const struct outcome_row *newest = rows_up_to(&jobs->tables[JOB_OUTCOMES], UINT64_MAX);
+    jobs->next_number = max_u64(cursors != NULL ? cursors->next_number : 0, newest != NULL ? newest->number + 1 : 0);
+    bool ok = jobs->tables[JOB_CURSORS].count == (cursors != NULL) && jobs->next_number < INT64_MAX;
     rows_each (struct outcome_row, row, &jobs->tables[JOB_OUTCOMES]) {
         struct outcome o = outcome_unpack(row);
-        ok = ok && o.number == jobs->next_number++ && o.state < JOB_OUTCOME_EXPIRED && o.count > 0 &&
-             o.offset < p->end && o.count <= p->end - o.offset && outcome_index(sm, p, row);
+        ok = ok && o.state < JOB_OUTCOME_EXPIRED && o.count > 0 && o.offset < p->end && o.count <= p->end - o.offset &&
+             outcome_index(sm, p, row);
     }
     rows_each (struct offset_run, run, &jobs->tables[JOB_FORGOTTEN]) {
         ok = ok && run->first < run->end && run->end <= p->end;

@@ -9,6 +9,8 @@ enum {
     RECORD_OVERHEAD_BYTES = 25, /* what the message store adds to a record */
     EXPIRY_STEP_MS = 1024,      /* Outcomes that expire within such a period share a log entry. */
     EXPIRED_PER_TIMER = 1024,
+    SWEPT_PER_TIMER = 4096,
+    SWEPT_PER_MS = 16, /* This bounds how often sweeps repeat. */
     EVICTED_PER_ENTRY = 32768,
     FORGOTTEN_RUNS_MAX = 256,
 };
@@ -42,6 +44,28 @@ struct outcome outcome_unpack(const struct outcome_row *row)
 static const struct outcome_row *oldest_row(const struct part_jobs *jobs)
 {
     return rows_from(&jobs->tables[JOB_OUTCOMES], 0);
+}
+
+static struct outcome_cursors cursors_of(const struct part_jobs *jobs)
+{
+    const struct outcome_cursors *row = rows_find(&jobs->tables[JOB_CURSORS], 0);
+    return row != NULL ? *row : (struct outcome_cursors){.sweep_ms = UINT64_MAX, .next_sweep_ms = UINT64_MAX};
+}
+
+static void set_cursors(struct part_jobs *jobs, struct outcome_cursors cursors)
+{
+    cursors.next_number = jobs->next_number;
+    if (jobs->tables[JOB_CURSORS].count == 0) {
+        rows_add(&jobs->tables[JOB_CURSORS], &cursors);
+    } else {
+        *(struct outcome_cursors *)rows_change(&jobs->tables[JOB_CURSORS], 0) = cursors;
+    }
+}
+
+/* Returns the time of a sweep for an outcome that expires before an older one. */
+static uint64_t sweep_time(const struct queue_sm *sm, const struct part_jobs *jobs, uint64_t expires_ms)
+{
+    return max_u64(expires_ms, add_sat(sm->time_ms, jobs->tables[JOB_OUTCOMES].count / SWEPT_PER_MS));
 }
 
 /* --- Finding */
@@ -100,7 +124,8 @@ void outcomes_set_timer(struct queue_sm *sm, struct part_jobs *jobs)
     if (row == NULL) {
         wheel_cancel(&sm->wheel, &jobs->expiry.timer);
     } else {
-        wheel_set(&sm->wheel, &jobs->expiry.timer, add_sat(row->expires_ms | (EXPIRY_STEP_MS - 1), 1));
+        uint64_t due_ms = min_u64(row->expires_ms, cursors_of(jobs).sweep_ms);
+        wheel_set(&sm->wheel, &jobs->expiry.timer, add_sat(due_ms | (EXPIRY_STEP_MS - 1), 1));
     }
 }
 
@@ -115,11 +140,17 @@ static void append(struct queue_sm *sm, struct partition *p, const struct reques
     o.ended_ms = min_u64(sm->head.wall_ms, UINT64_MAX >> TIME_SHIFT);
     o.ended_ms = max_u64(o.ended_ms, newest != NULL ? outcome_unpack(newest).ended_ms : 0);
     o.group = (uint32_t)request->group;
+    bool expires_early = newest != NULL && o.expires_ms < newest->expires_ms;
     struct outcome_row row = pack(&o);
     rows_add(outcomes, &row);
     bool is_first = outcome_index(sm, p, &row);
     syn_assert(is_first);
-    if (outcomes->count == 1) {
+    if (expires_early) {
+        struct outcome_cursors cursors = cursors_of(p->jobs);
+        cursors.sweep_ms = min_u64(cursors.sweep_ms, sweep_time(sm, p->jobs, o.expires_ms));
+        set_cursors(p->jobs, cursors);
+    }
+    if (outcomes->count == 1 || expires_early) {
         outcomes_set_timer(sm, p->jobs);
     }
     *(uint8_t **)vec_push(&sm->spilled, sizeof take_record->ptr) = take_record->ptr;
@@ -175,18 +206,14 @@ static void note_forgotten(struct row_table *forgotten, struct offset_run run)
     }
 }
 
-static void forget_oldest(struct queue_sm *sm, struct part_jobs *jobs)
+static void forget(struct queue_sm *sm, struct part_jobs *jobs, const struct outcome_row *row)
 {
-    struct outcome o = outcome_unpack(oldest_row(jobs));
+    struct outcome o = outcome_unpack(row);
     sm->stats.evicted_outcomes += o.expires_ms > sm->time_ms ? o.count : 0;
     count_use(sm, jobs->part, &o, -1);
     rows_remove(&jobs->tables[JOB_OUTCOMES], o.number);
     rows_remove(&jobs->tables[o.is_range ? JOB_RANGE_BY_OFFSET : JOB_OUTCOME_BY_OFFSET], o.offset);
     note_forgotten(&jobs->tables[JOB_FORGOTTEN], (struct offset_run){o.offset, o.offset + o.count});
-    if (jobs->tables[JOB_COUNTER].count == 0) {
-        rows_add(&jobs->tables[JOB_COUNTER], &(struct index_row){0});
-    }
-    ((struct index_row *)rows_change(&jobs->tables[JOB_COUNTER], 0))->value = o.number + 1;
 }
 
 static void trim_records(struct queue_sm *sm, const struct partition *p, uint64_t start)
@@ -199,16 +226,42 @@ static void trim_records(struct queue_sm *sm, const struct partition *p, uint64_
 /* Lets the message store free what the forgotten outcomes have kept. */
 static void end_forgetting(struct queue_sm *sm, struct part_jobs *jobs)
 {
-    trim_records(sm, jobs->part, jobs->next_number - jobs->tables[JOB_OUTCOMES].count);
+    set_cursors(jobs, cursors_of(jobs));
+    trim_records(sm, jobs->part, oldest_row(jobs) != NULL ? oldest_row(jobs)->number : jobs->next_number);
     queue_emit_trimmed(sm, jobs->part, jobs->part->start);
     outcomes_set_timer(sm, jobs);
+}
+
+static void sweep(struct queue_sm *sm, struct part_jobs *jobs, struct outcome_cursors cursors)
+{
+    const struct row_table *outcomes = &jobs->tables[JOB_OUTCOMES];
+    const struct outcome_row *row = cursors.swept > 0 ? rows_up_to(outcomes, cursors.swept - 1) : NULL;
+    uint64_t before_ms = row != NULL ? row->expires_ms : 0;
+    for (uint32_t i = 0; i < SWEPT_PER_TIMER && (row = rows_from(outcomes, cursors.swept)) != NULL; i++) {
+        cursors.swept = row->number + 1;
+        if (row->expires_ms <= sm->time_ms) {
+            forget(sm, jobs, row);
+        } else {
+            cursors.next_sweep_ms =
+                min_u64(cursors.next_sweep_ms, row->expires_ms < before_ms ? row->expires_ms : UINT64_MAX);
+            before_ms = row->expires_ms;
+        }
+    }
+    if (rows_from(outcomes, cursors.swept) == NULL) {
+        cursors = (struct outcome_cursors){.sweep_ms = sweep_time(sm, jobs, cursors.next_sweep_ms),
+                                           .next_sweep_ms = UINT64_MAX};
+    }
+    set_cursors(jobs, cursors);
 }
 
 void outcomes_on_timer(struct queue_sm *sm, struct part_jobs *jobs)
 {
     const struct outcome_row *row;
     for (uint32_t i = 0; i < EXPIRED_PER_TIMER && (row = oldest_row(jobs)) && row->expires_ms <= sm->time_ms; i++) {
-        forget_oldest(sm, jobs);
+        forget(sm, jobs, row);
+    }
+    if (cursors_of(jobs).sweep_ms <= sm->time_ms) {
+        sweep(sm, jobs, cursors_of(jobs));
     }
     end_forgetting(sm, jobs);
 }
@@ -279,7 +332,7 @@ void queue_op_evict(struct queue_sm *sm, struct reader *r)
     }
     const struct outcome_usage *use = &sm->outcome_usage[database];
     for (uint32_t i = 0; n > 0 && i < EVICTED_PER_ENTRY && (use->memory > kept.memory || use->disk > kept.disk); i++) {
-        forget_oldest(sm, heap->jobs);
+        forget(sm, heap->jobs, oldest_row(heap->jobs));
         *heap = (struct candidate){oldest_ended_ms(heap->jobs), heap->jobs, true};
         heap_fix(&BY_AGE, heap, n, 0);
     }

@@ -1,6 +1,6 @@
 /* Keeps how messages have ended (docs/internals/outcomes.md).
  *
- * A partition numbers its outcomes in the order in which they happened, and forgets them in that order. Memory has a
+ * A partition numbers its outcomes in the order in which they happened, and evicts them in that order. Memory has a
  * row for each. Its details are a record in the message store, where its number is the offset in an auxiliary
  * partition, and the message itself stays where it is. */
 #ifndef SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_OUTCOMES_H
@@ -18,6 +18,15 @@ struct outcome_row {
     uint64_t number, offset;
     uint64_t expires_ms; /* in log time */
     uint64_t packed[2];  /* the other members of struct outcome */
+};
+
+/* Outcomes mostly expire in their order. A sweep over all rows finds those that expire before an older one. */
+struct outcome_cursors {
+    uint64_t zero;          /* the row's key */
+    uint64_t next_number;   /* No later outcome has a lower number, even if no row is left. */
+    uint64_t sweep_ms;      /* the log time from which the sweep is due, or UINT64_MAX */
+    uint64_t swept;         /* During a sweep, the number at which it continues; otherwise 0. */
+    uint64_t next_sweep_ms; /* During a sweep, the time of the next one as far as it is known. */
 };
 
 struct outcome {
@@ -48,8 +57,8 @@ enum job_state outcome_state(const struct partition *p, uint64_t offset, uint64_
 /* Adds a stored row to the indexes and to its database's use. Returns false if it contradicts another one. */
 bool outcome_index(struct queue_sm *sm, struct partition *p, const struct outcome_row *row);
 
-/* Sets the timer for the oldest outcome, which outcomes_on_timer() then forgets, together with a bounded number of
- * other expired ones. */
+/* Sets the timer for the oldest outcome and the next sweep. Then outcomes_on_timer() forgets a bounded number of
+ * expired outcomes. */
 void outcomes_set_timer(struct queue_sm *sm, struct part_jobs *jobs);
 void outcomes_on_timer(struct queue_sm *sm, struct part_jobs *jobs);
 

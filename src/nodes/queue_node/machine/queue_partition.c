@@ -228,7 +228,11 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
         uint64_t to = topic_is_log(p->topic) ? retention_floor(sm, p) : next == UINT64_MAX ? p->floor : next;
         uint64_t again_ms = part_expire(sm, p, to);
         for (uint8_t priority = 1; p->lanes != NULL && !topic_is_log(p->topic) && priority < PRIORITIES; priority++) {
+            uint64_t before = p->lanes->floor[priority] > p->floor ? p->lanes->floor[priority] : p->floor;
             p->lanes->floor[priority] = lane_lowest_cursor(p, priority);
+            if (p->lanes->floor[priority] > before) {
+                part_note_departure(sm, p, before, p->lanes->floor[priority]);
+            }
         }
         age_arm(sm, p);
         if (again_ms != UINT64_MAX && (p->floor < to || !timer_armed(&p->age.timer) || again_ms < p->age.timer.at_ms)) {

@@ -91,7 +91,7 @@ void position_free(struct queue_sm *sm, struct position *pos)
         limiter_free(sm, pos);
     }
     wheel_cancel(&sm->wheel, &pos->pause.timer);
-    position_forget_deferred(sm, pos, UINT64_MAX);
+    position_forget_deferred(sm, pos, UINT64_MAX, false);
     position_clear_pends(sm, pos);
     list_each_safe(it, &pos->consumers) {
         consumer_free(sm, pos, CONTAINER_OF(it, struct consumer, all));
@@ -295,6 +295,7 @@ void pend_set_in_flight(struct queue_sm *sm, struct pend *r, struct consumer *c,
 {
     syn_assert(r->state == PEND_NEW);
     r->state = PEND_IN_FLIGHT;
+    r->has_timed_out = false;
     if (r->retry != NULL) {
         r->retry->must_queue = false;
     }

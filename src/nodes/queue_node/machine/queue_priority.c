@@ -260,6 +260,18 @@ bool lanes_are_consistent(const struct partition *p)
 
 /* --- Positions */
 
+uint64_t lanes_first_from(const struct partition *p, uint64_t offset)
+{
+    uint64_t first = UINT64_MAX;
+    for (uint8_t priority = 1; p->lanes != NULL && priority < PRIORITIES; priority++) {
+        const struct vec *lane = &p->lanes->items[priority];
+        size_t rank = lane_rank(p, priority, offset);
+        uint64_t next = rank < lane->len ? *(const uint64_t *)vec_at(lane, rank, lane_item_bytes(p)) : UINT64_MAX;
+        first = next < first ? next : first;
+    }
+    return first;
+}
+
 void position_rewind_lanes(struct position *pos)
 {
     if (pos->part->lanes != NULL) {

@@ -85,6 +85,9 @@ static inline bool position_has_taken(const struct position *pos, uint64_t offse
            (pos->part->lanes != NULL && offset < pos->lane_next[part_priority(pos->part, offset)]);
 }
 
+/* Returns the offset of the first message with a priority from `offset` on, or UINT64_MAX. */
+uint64_t lanes_first_from(const struct partition *p, uint64_t offset);
+
 /* Sets the position's cursors to the floors of the lanes. */
 void position_rewind_lanes(struct position *pos);
 

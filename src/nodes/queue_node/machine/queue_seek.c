@@ -23,10 +23,17 @@ uint64_t part_seek_target(const struct partition *p, enum seek_to to, uint64_t o
     return at < p->end ? part_skip_gap(p, at) : p->end;
 }
 
-static bool is_untouched(const struct pend *r, uint64_t place, enum skipping skipping)
+uint64_t position_reached(const struct queue_sm *sm, const struct position *pos)
 {
-    bool is_spared =
-        skipping == SKIPS_NONE || (skipping == SKIPS_BACKLOG && (r->delivery != 0 || r->not_before_ms != 0));
+    return pos->reached != 0      ? pos->reached - 1
+           : pos->last_id.ms != 0 ? part_stored_after(sm, pos->part, pos->last_id)
+                                  : 0;
+}
+
+static bool is_untouched(const struct queue_sm *sm, const struct pend *r, uint64_t place, enum skipping skipping)
+{
+    bool is_backlog = r->delivery == 0 && !r->was_delayed && r->not_before_ms <= sm->time_ms;
+    bool is_spared = skipping == SKIPS_NONE || (skipping == SKIPS_BACKLOG && !is_backlog);
     return position_has_taken(r->pos, r->offset) && (r->state == PEND_DEAD || (r->offset < place && is_spared));
 }
 
@@ -41,7 +48,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
     for (struct list *it = pos->pends.prev, *before; it != &pos->pends; it = before) {
         before = it->prev;
         struct pend *r = CONTAINER_OF(it, struct pend, all);
-        if (is_untouched(r, place, skipping)) {
+        if (is_untouched(sm, r, place, skipping)) {
             continue;
         }
         struct consumer *c = r->consumer;
@@ -50,12 +57,13 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
             r->chain->active = r->chain->active == r ? NULL : r->chain->active;
             pend_drop_key(sm, r);
         }
-        if (r->offset >= place && position_has_taken(pos, r->offset)) {
+        if (r->offset >= place && position_has_taken(pos, r->offset) && !pend_is_acknowledged(r)) {
             if (r->job != NULL) {
                 pend_forget_job(sm, r);
             }
             r->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
             r->deliveries = 0;
+            r->has_timed_out = false;
             retry_forget(r);
             r->delivery = part_includes_held(sm, pos->part) ? 0 : r->delivery;
         } else {
@@ -63,7 +71,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
         }
         consumer_rest(sm, pos, c);
     }
-    position_forget_deferred(sm, pos, skipping == SKIPS_ALL ? place : 0);
+    position_forget_deferred(sm, pos, skipping == SKIPS_NONE ? 0 : place, skipping == SKIPS_BACKLOG);
 }
 
 /* Sets aside the delayed messages that the position has yet to take before an offset. */
@@ -103,8 +111,15 @@ static void move_position(struct queue_sm *sm, struct position *pos, const struc
                      : o->to == SEEK_ID  ? part_stored_after(sm, p, o->id)
                                          : o->offset;
     enum skipping skipping = SKIPS_ALL;
-    if (sm->cluster_version >= FEATURE_SPARING_SEEKS && !is_stream && !is_new && o->to != SEEK_END) {
-        skipping = place < part_stored_after(sm, p, pos->last_id) ? SKIPS_NONE : SKIPS_BACKLOG;
+    if (sm->cluster_version >= FEATURE_SPARING_SEEKS && !is_stream) {
+        /* A new consumer group starts at its place, unless no other one would keep the earlier delayed messages. */
+        if (o->to != SEEK_END && (!is_new || p->n_positions == 1)) {
+            skipping = place < position_reached(sm, pos) ? SKIPS_NONE : SKIPS_BACKLOG;
+        }
+        if (is_new && skipping != SKIPS_ALL) {
+            position_adopt(sm, pos, 0);
+        }
+        pos->reached = 2 + min_u64(place, p->end); /* Repeating the seek thus skips nothing. */
     }
     move_cursors(sm, pos, place, skipping);
     sm->departure = JOB_SKIPPED;

@@ -48,6 +48,7 @@ static void fail(struct queue_sm *sm, struct pend *r, uint64_t delay_ms, slice_t
 {
     queue_snap_pend(sm, r);
     r->ending = (sm->cluster_version >= FEATURE_DELIVERY_ENDINGS ? ending : ENDING_UNKNOWN) & 3u;
+    r->has_timed_out = ending == ENDING_TIMEOUT && sm->cluster_version >= FEATURE_LATE_ACKS;
     if (pend_is_acknowledged(r)) {
         pend_acknowledge(sm, r, NULL);
     } else if (pend_exhausted(r)) {
@@ -118,7 +119,7 @@ static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *
         pend_acknowledge(sm, r, NULL);
     } else if (it->mode == NACK_FATAL) {
         queue_snap_pend(sm, r);
-        r->ending = sm->cluster_version >= FEATURE_LATE_ACKS ? ENDING_FAILED : r->ending;
+        r->has_timed_out = false;
         pend_die(sm, r, reason);
     } else if (it->mode == NACK_FAIL) {
         fail(sm, r, it->delay_ms, reason, ENDING_FAILED);
@@ -168,7 +169,7 @@ static struct pend *find_delivery(const struct queue_sm *sm, const struct positi
         return open && (it->kind == SETTLE_ACK || r->state == PEND_IN_FLIGHT) ? r : NULL;
     }
     struct pend *r = pend_find(pos, it->receipt.offset);
-    bool is_late = r != NULL && r->ending == ENDING_TIMEOUT && r->delivery != 0 && it->kind == SETTLE_ACK && sm->cluster_version >= FEATURE_LATE_ACKS;
+    bool is_late = r != NULL && r->has_timed_out && it->kind == SETTLE_ACK;
     if (r == NULL || (!is_late && (r->state == PEND_DEAD || (r->state != PEND_IN_FLIGHT && !MUTANT("S53")))) || (it->is_early && pend_is_acknowledged(r))) {
         return NULL;
     }
@@ -189,7 +190,8 @@ const struct pend *queue_settles(const struct queue_sm *sm, const struct topic *
 static void fail_commit(struct queue_sm *sm, struct pend *r, slice_t reason)
 {
     queue_snap_pend(sm, r);
-    r->ending = ENDING_FAILED; /* The receipt cannot acknowledge it any more. */
+    r->ending = ENDING_FAILED;
+    r->has_timed_out = false; /* The receipt cannot acknowledge it any more. */
     if (r->job != NULL) {
         r->job->is_acknowledged = false;
     }
@@ -218,7 +220,7 @@ static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t,
     queue_snap_touch(sm, p);
     if (it->kind == SETTLE_ACK && it->mode == NACK_FATAL && sm->cluster_version >= FEATURE_FAILED_COMMITS) {
         fail_commit(sm, r, it->reason);
-    } else if (it->kind == SETTLE_ACK && it->is_early && r->state == PEND_IN_FLIGHT && !t->config.stream) {
+    } else if (it->kind == SETTLE_ACK && it->is_early && !t->config.stream) {
         job_acknowledge_early(sm, r);
     } else if (it->kind == SETTLE_ACK) {
         pend_acknowledge(sm, r, it);

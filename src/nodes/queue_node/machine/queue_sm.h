@@ -113,7 +113,7 @@ struct publish_item {
 enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */, PUBLISH_TOO_LARGE, PUBLISH_NO_PRIORITIES /* it is a stream */,
                       PUBLISH_NO_MEMORY, PUBLISH_NO_DISK, PUBLISH_NO_CHUNKS, PUBLISH_ID_IN_USE /* a duplicate with MESSAGE_NX */,
                       PUBLISH_MERGED /* a waiting message has its unique key */, PUBLISH_NO_BATCH, PUBLISH_BATCH_EXISTS, PUBLISH_IS_SPREAD /* and has a batch */,
-                      PUBLISH_NO_JOBS /* it has job options, and is a stream */ };
+                      PUBLISH_HOLDS_KEY /* it has AFTER and an ORDERED key */, PUBLISH_NO_JOBS /* it has job options, and is a stream */ };
 #define QUEUE_NO_MEMORY "-OOM the topics have filled QUEUE_MEMORY: nothing was published, consume or cancel messages, or raise it\r\n"
 
 #define QUEUE_NO_PRIORITIES "-WRONGTYPE a stream has no priorities: nothing was done, leave out PRIORITY or use a topic\r\n"

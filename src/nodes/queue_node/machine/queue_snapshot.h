@@ -17,11 +17,13 @@ enum queue_record_kind {
     QREC_GROUP_STATE,          /* follows a GROUP that has a slot or is paused */
     QREC_MEMORY,               /* follows HEAD unless memory is ample */
     QREC_LIMITER,              /* from FEATURE_JOBS on: follows the GROUP that stores the limits of its consumer group */
+    QREC_REACHED,              /* from FEATURE_SPARING_SEEKS on: follows a GROUP that has position.reached */
     QREC_PEND_JOB, QREC_ROWS,  /* from FEATURE_OUTCOMES on: follows a PEND; a block of a table (row_table.h) */
 };
 enum { QAT_TOPICS = 1, QAT_ORIGINS, QAT_RECORDS, QAT_IDEMS, QAT_FENCES, QAT_PARTS, QAT_ROWS, QAT_END }; /* tables in their order */
 enum { QUEUE_COUNTERS = 10 };
 enum { PEND_PRIORITY_SHIFT = 4 }; /* A pend's priority shares a byte with its state. */
+enum { PEND_HAS_TIMED_OUT = 4, PEND_WAS_DELAYED = 8 }; /* These bits share a byte with its ending. */
 enum { PEND_IS_LONG = 128 };      /* This bit of that byte says that key_digest and ready_ms follow the key. */
 
 /* queue_snapshot_write.c */

@@ -329,7 +329,9 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     r->was_overtaken = tail & 1;
     uint8_t ending = reader_left(in) > 0 ? reader_u8(in) : ENDING_UNKNOWN;
     r->ending = ending & 3u;
-    return ok && ending == r->ending && (reader_left(in) == 0 || retry_load(sm, r, in)) && reader_done(in);
+    r->has_timed_out = ending & PEND_HAS_TIMED_OUT;
+    r->was_delayed = ending & PEND_WAS_DELAYED;
+    return ok && ending < 2 * PEND_WAS_DELAYED && (reader_left(in) == 0 || retry_load(sm, r, in)) && reader_done(in);
 }
 
 static bool load_upgraded(const struct queue_restore *re, struct reader *r)
@@ -383,6 +385,8 @@ bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
         return reader_done(r) && sm->memory_level <= QUEUE_MEMORY_FULL;
     case QREC_CONSUMER:
         return load_consumer(sm, r);
+    case QREC_REACHED:
+        return sm->restore->pos != NULL && (sm->restore->pos->reached = reader_u64(r)) != 0 && reader_done(r);
     case QREC_PEND_JOB:
         return pend_job_load(sm, sm->restore->pos, r);
     case QREC_ROWS:

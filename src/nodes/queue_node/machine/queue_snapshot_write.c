@@ -137,6 +137,11 @@ static size_t put_position(const struct position *pos, struct buf *out)
         }
         record_end(out, at);
     }
+    if (pos->reached != 0) {
+        at = record_begin(out, QREC_REACHED);
+        buf_put_u64(out, pos->reached);
+        record_end(out, at);
+    }
     if (pos->limiter != NULL) {
         limiter_save(pos, out);
     }
@@ -183,12 +188,13 @@ static void put_pend(const struct pend *r, struct buf *out)
         buf_put_u64(out, r->note->wall_ms);
         buf_put_bytes(out, slice_of(r->note->reason, r->note->len));
     }
-    bool has_ending = r->ending != ENDING_UNKNOWN || r->retry != NULL;
+    bool has_ending = r->ending != ENDING_UNKNOWN || r->retry != NULL || r->has_timed_out || r->was_delayed;
     if (r->size > 0 || r->was_overtaken || has_ending) {
         buf_put_u16(out, (uint16_t)(r->size << 1 | r->was_overtaken));
     }
     if (has_ending) {
-        buf_put_u8(out, r->ending);
+        buf_put_u8(out,
+                   r->ending | (r->has_timed_out ? PEND_HAS_TIMED_OUT : 0) | (r->was_delayed ? PEND_WAS_DELAYED : 0));
     }
     if (r->retry != NULL) {
         retry_put(r->retry, out);

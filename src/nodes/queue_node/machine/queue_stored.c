@@ -100,6 +100,7 @@ static void adopt_pends(struct queue_sm *sm, struct position *pos, const struct 
             !delayed_has_slot(part_delayed(pos->part, r->offset), pos->slot)) {
             struct pend *mine = pend_new(sm, pos, r->offset, r->id);
             mine->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
+            mine->was_delayed = r->was_delayed;
             mine->size = r->size;
             mine->key = r->key;
             mine->key_digest = r->key_digest;
