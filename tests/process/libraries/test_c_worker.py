@@ -156,7 +156,7 @@ def test_a_waiting_worker_fails_over():
 def test_a_failed_command_of_a_commit_is_returned_and_makes_a_dead_letter():
     with single_node() as (node, client):
         client.cmd('SET', 'n', 'text')
-        for options, dead in ('', 2), ('log=1', 4):
+        for options, letters in ('', 2), ('log=1', 4):
             with Driver(node, stderr=subprocess.PIPE) as worker:
                 job = client.cmd('QUEUE.PUBLISH', '{n}jobs', 'commit')
                 worker.send(f'work {{n}}jobs visibility=3600000 {options}')
@@ -170,7 +170,7 @@ def test_a_failed_command_of_a_commit_is_returned_and_makes_a_dead_letter():
                 worker.stop()
                 worker.result()
                 lag = client.cmd('QUEUE.LAG', '{n}jobs', 'GROUP', 'workers')
-                assert [lag[state] for state in ('ready', 'in_flight', 'waiting', 'dead')] == [0, 0, 0, dead], lag
+                assert [lag[state] for state in ('ready', 'in_flight', 'waiting', 'dead')] == [0, 0, 0, letters], lag
 
 
 def test_a_message_that_is_handed_back_uses_up_no_delivery():

@@ -100,7 +100,7 @@ def check_every_state(client: Client) -> None:
     assert states(client, done['id'], 'jobs:0:99', done['id']) == 'finished unknown finished'
     assert states(client, running['id'], retrying, letter, done['id'], of=ALL_GROUPS) == 'ready ready dead finished'
     assert scan(client, 'delayed', of=ALL_GROUPS) == scan(client, 'delayed')
-    assert scan(client, 'delayed', of=('jobs', 'GROUP', 'new')) == sorted(delayed[1:], key=position_of)
+    expect_error('NOGROUP', scan, client, 'delayed', of=('jobs', 'GROUP', 'new'))
 
     assert client.cmd('QUEUE.CANCEL', 'jobs', running['id']) == 0
     assert client.cmd('QUEUE.CANCEL', 'jobs', 'FORCE', running['id'], running['id'], retrying, done['id']) == 2
