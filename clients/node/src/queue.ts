@@ -137,8 +137,6 @@ export class Queue {
       const advice = update ? 'partitions and ordered cannot be updated' : 'to change it, pass { update: true }';
       throw error instanceof RefusedError ? new RefusedError(`${error.message} (${advice})`, error.code) : error;
     }
-    // QUEUE.CREATE treats the two defaults that BACKOFFMAX has had as equal, so the topic may have the other.
-    if (update && options.backoff !== undefined && options.backoffMax !== undefined) await this.alter(alterable);
   }
 
   /** Changes the given options of an existing topic. */

@@ -116,15 +116,12 @@ class BaseQueue:
             max_deliveries, retention_bytes, visibility=visibility, backoff=backoff, backoff_max=backoff_max, max_age=max_age)]
         try:
             await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.CREATE', self.topic, *options])
-            # QUEUE.CREATE treats the two defaults that BACKOFFMAX has had as equal, so the topic may have the other.
-            if not update or backoff is None or backoff_max is None:
-                return
         except Error as error:
             if error.code != 'TOPICEXISTS' or str(error).startswith('TOPICEXISTS a stream'):
                 raise
             if not update:
                 raise type(error)(f'{error}, as does create(update=True)', error.code) from None
-        await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.ALTER', self.topic, *options])
+            await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.ALTER', self.topic, *options])
 
     async def alter(self, *, visibility: Duration | None = None, max_deliveries: int | None = None,
                     backoff: Duration | None = None, backoff_max: Duration | None = None,

@@ -91,7 +91,7 @@ def test_a_deployment_changes_the_options_of_its_topic():
             stage.begin('create', topic=stage.name, max_deliveries=4, update=1, **layout).status('ERR TOPICEXISTS')
         stage.queue('alter', visibility=5000)
         assert options() == (3, 5000)
-        if stage.api != 'c':  # QUEUE.CREATE alone accepts the former default of BACKOFFMAX in place of the present one.
+        if stage.api != 'c':
             for longest in 240_000, 60_000:
                 stage.queue('create', partitions=1, max_deliveries=3, visibility=5000, backoff=30_000, backoff_max=longest, update=1)
                 assert stage.raw.cmd('QUEUE.INFO', stage.name)['backoff_max_ms'] == longest

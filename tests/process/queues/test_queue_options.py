@@ -157,7 +157,7 @@ def test_a_seek_refuses_a_time_in_another_unit():
 def test_a_long_backoff_has_room_to_double():
     with started() as (_, client):
         for command, options, maximum in (('CREATE', ['BACKOFF', 120_000], 960_000), ('CREATE', ['BACKOFF', 120_000], 960_000),
-                                          ('ALTER', ['BACKOFF', 100], 60_000), ('ALTER', ['BACKOFFMAX', 5000], 5000),
+                                          ('ALTER', ['BACKOFF', 100], 960_000), ('ALTER', ['BACKOFFMAX', 5000], 5000),
                                           ('ALTER', ['BACKOFF', 2000], 5000), ('ALTER', ['BACKOFF', DAY_MS // 2], DAY_MS),
                                           # This is what an earlier release made of BACKOFF alone.
                                           ('ALTER', ['BACKOFF', 120_000, 'BACKOFFMAX', 120_000], 120_000),
@@ -167,11 +167,20 @@ def test_a_long_backoff_has_room_to_double():
         assert 'MAXDELIVER' in expect_error('TOPICEXISTS', client.cmd, 'QUEUE.CREATE', 'jobs', 'BACKOFF', 120_000, 'MAXDELIVER', 9)
 
 
-def test_the_old_default_of_the_longest_backoff_can_still_be_named():
+def test_the_longest_backoff_is_applied_or_refused():
     with started() as (_, client):
-        for options in [], ['BACKOFFMAX', 60_000]:
-            retry(client.cmd, 'QUEUE.CREATE', 'slow', 'BACKOFF', 30_000, *options)
-        expect_error('TOPICEXISTS', client.cmd, 'QUEUE.CREATE', 'slow', 'BACKOFF', 30_000, 'BACKOFFMAX', 70_000)
-        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'BACKOFFMAX', 60_000)
-        retry(client.cmd, 'QUEUE.ALTER', 'jobs', 'BACKOFF', 20_000)
-        assert [as_map(client.cmd('QUEUE.INFO', topic))['backoff_max_ms'] for topic in ('slow', 'jobs')] == [240_000, 60_000]
+        def backoff(topic):
+            info = as_map(client.cmd('QUEUE.INFO', topic))
+            return info['backoff_ms'], info['backoff_max_ms']
+
+        retry(client.cmd, 'QUEUE.CREATE', 'slow', 'BACKOFF', 30_000)
+        refusal = expect_error('TOPICEXISTS', client.cmd, 'QUEUE.CREATE', 'slow', 'BACKOFF', 30_000, 'BACKOFFMAX', 60_000)
+        assert 'BACKOFFMAX is 240000, not 60000' in refusal
+        for command, topic in ('QUEUE.CREATE', 'jobs'), ('QUEUE.ALTER', 'slow'):
+            expect_error('ERR', client.cmd, command, topic, 'BACKOFF', 120_000, 'BACKOFFMAX', 60_000)
+        for options, expected in ((['BACKOFF', 1000], (1000, 240_000)), (['BACKOFF', 240_000], (240_000, 240_000)),
+                                  (['BACKOFFMAX', 60_000], (60_000, 60_000))):
+            retry(client.cmd, 'QUEUE.ALTER', 'slow', *options)
+            assert backoff('slow') == expected, options
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'BACKOFFMAX', 500)
+        assert backoff('jobs') == (500, 500)

@@ -22,25 +22,30 @@ static uint32_t default_backoff_max(uint32_t backoff_ms)
     return (uint32_t)min_u64(max_u64((uint64_t)backoff_ms * BACKOFF_MAX_FACTOR, BACKOFF_MAX_MS), LIMIT_TTL_MS);
 }
 
-/* Requires valid options, none of whose values can be this word. */
-static bool uses_default_backoff_max(const struct call *c)
+/* Requires valid options, none of whose values can be the option's name. */
+static bool names_option(const struct call *c, const char *option)
 {
     for (uint32_t i = 2; i < c->argc; i++) {
-        if (slice_ieq(c->argv[i], "BACKOFFMAX")) {
-            return false;
+        if (slice_ieq(c->argv[i], option)) {
+            return true;
         }
     }
-    return true;
+    return false;
 }
 
-/* A new BACKOFF without BACKOFFMAX keeps an existing topic's maximum, unless that was derived from the old BACKOFF, or would
- * stop the new one from doubling. */
-static void choose_backoff_max(const struct call *c, const struct topic_config *old, struct topic_config *o, bool is_new)
+/* BACKOFF must not exceed BACKOFFMAX. If the command names only one of them, the other yields. */
+static bool reconcile_backoff(struct call *c, struct topic_config *o, bool is_new)
 {
-    bool was_derived = old->backoff_ms_max > BACKOFF_MAX_MS && old->backoff_ms_max == default_backoff_max(old->backoff_ms);
-    if (o->backoff_ms != old->backoff_ms && uses_default_backoff_max(c) && (is_new || was_derived || old->backoff_ms_max <= o->backoff_ms)) {
-        o->backoff_ms_max = default_backoff_max(o->backoff_ms);
+    bool conflicts = o->backoff_ms > o->backoff_ms_max;
+    if (!names_option(c, "BACKOFFMAX")) {
+        o->backoff_ms_max = is_new || conflicts ? default_backoff_max(o->backoff_ms) : o->backoff_ms_max;
+    } else if (conflicts && !names_option(c, "BACKOFF")) {
+        o->backoff_ms = o->backoff_ms_max;
+    } else if (conflicts) {
+        call_error(c, "ERR", "BACKOFFMAX is below BACKOFF: for a constant pause, give both the same value");
+        return false;
     }
+    return true;
 }
 
 static bool config_option(struct call *c, slice_t word, slice_t v, struct topic_config *o)
@@ -105,7 +110,6 @@ static bool placement_option(struct call *c, enum topic_placement wanted, enum t
 
 static bool config_options(struct call *c, bool is_new, struct topic_config *o, enum topic_placement *placement)
 {
-    const struct topic_config old = *o;
     for (uint32_t i = 2; i < c->argc; i++) {
         slice_t word = c->argv[i], v;
         bool valid = slice_ieq(word, "SPREAD")     ? placement_option(c, TOPIC_SPREAD, placement)
@@ -115,9 +119,7 @@ static bool config_options(struct call *c, bool is_new, struct topic_config *o, 
             return false;
         }
     }
-    choose_backoff_max(c, &old, o, is_new);
-    o->backoff_ms_max = o->backoff_ms_max < o->backoff_ms ? o->backoff_ms : o->backoff_ms_max;
-    return true;
+    return reconcile_backoff(c, o, is_new);
 }
 
 enum { PART_OF_GROUP_0 = UINT32_MAX, PART_OF_KEYS = UINT32_MAX - 1, PART_OF_EXISTING = UINT32_MAX - 2 };
@@ -141,14 +143,11 @@ static void send_change(struct multi *m, enum topic_op_kind kind)
 }
 
 /* Returns the other BACKOFFMAX that an existing topic may have for a creation to succeed, or 0. A topic in old data
- * may have the former default, which did not grow with BACKOFF, and a program may name that default or omit the option. */
+ * may have the former default, which did not grow with BACKOFF, and suits a command that omits the option. */
 static uint32_t equivalent_backoff_max(const struct call *c, const struct topic_config *o)
 {
-    uint32_t before = (uint32_t)max_u64(o->backoff_ms, BACKOFF_MAX_MS), now = default_backoff_max(o->backoff_ms);
-    if (before == now) {
-        return 0;
-    }
-    return uses_default_backoff_max(c) ? before : o->backoff_ms_max == before ? now : 0;
+    uint32_t before = (uint32_t)max_u64(o->backoff_ms, BACKOFF_MAX_MS);
+    return names_option(c, "BACKOFFMAX") || before == o->backoff_ms_max ? 0 : before;
 }
 
 /* Repeats the creation in m->side once, with the equivalent BACKOFFMAX in m->args[1]. Returns false if it sends nothing. */
