@@ -168,6 +168,12 @@ void topic_on_published(struct topic_model *t, struct topic_message *m, slice_t 
         expect(e, m->key == 0 || earlier->key != m->key || earlier->partition == m->partition,
                "RP-publish: %s and %s have the same key", earlier->id, m->id);
     }
+    for (const struct topic_message *former = t->messages; former < t->messages + t->first; former++) {
+        expect(e, m->offset > former->offset, "Q3: %s follows %s of a deleted topic", m->id, former->id);
+    }
+    for (uint32_t p = 0; p < t->partitions && t->first > 0 && m == t->messages + t->first; p++) {
+        t->ends[p] = m->offset; /* All partitions of a recreated topic begin at the same offset. */
+    }
     m->is_stored = expect(e, m->offset == t->ends[m->partition],
                           "RP-publish: the message that was sent as number %" PRIu64 " of its partition became %s",
                           t->ends[m->partition], m->id);

@@ -76,7 +76,7 @@ struct topic_model {
     uint32_t blocked;                /* The connections below this one cannot take a command now. */
     uint32_t padding_max;
     uint32_t round;
-    uint64_t ends[TOPIC_PARTITIONS]; /* The number of messages that each partition has accepted. */
+    uint64_t ends[TOPIC_PARTITIONS]; /* The offset of each partition's next message, once the topic has had one. */
     struct topic_group groups[TOPIC_GROUPS];
     /* A payload begins with its index here. The messages below `first` belong to deleted topics of the same name. */
     struct topic_message messages[TOPIC_MESSAGES];

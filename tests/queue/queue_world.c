@@ -66,6 +66,8 @@ static void take_reply(struct queue_world *w, const struct queue_result *res, st
         syn_assert(res->again == (w->n == 0) && res->topic != 0);
     } else if (res->kind == QUEUE_OP_PUBLISH || res->kind == QUEUE_OP_SETTLE) {
         take_statuses(w, &r, res->kind == QUEUE_OP_PUBLISH);
+    } else if (res->kind == QUEUE_OP_DROP) {
+        w->value = reader_left(&r) > 0 ? reader_u64(&r) : 0;
     } else if (res->kind == QUEUE_OP_TAKE) {
         w->value = reader_u64(&r);
         take_deliveries(w, &r);

@@ -95,7 +95,7 @@ static void put_op(struct buf *b)
     } else if (kind == TOPIC_OP_DELETE) {
         topic_put_delete(b, topic_name());
     } else if (kind == TOPIC_OP_CONFIRM) {
-        topic_put_confirm(b, &(struct topic_confirm){topic_id(), below(at + 2), (uint32_t)below(6)});
+        topic_put_confirm(b, &(struct topic_confirm){topic_id(), below(at + 2), (uint32_t)below(6), below(3)});
     } else if (kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW) {
         put_joins(b);
     } else if (kind == TOPIC_OP_END) {
@@ -127,7 +127,7 @@ static void confirm_one(void *arg, const struct topic_row *row, uint32_t group, 
     (void)open;
     if (b->len == 0 && below(4) == 0) {
         topic_put_head(b, &(struct topic_head){TOPIC_OP_CONFIRM, {0, 0}, 0});
-        topic_put_confirm(b, &(struct topic_confirm){row->id, row->version, group});
+        topic_put_confirm(b, &(struct topic_confirm){row->id, row->version, group, 0});
     }
 }
 

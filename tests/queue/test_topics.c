@@ -169,17 +169,43 @@ static void a_deleted_topic_frees_its_name_and_is_dropped_everywhere(void **stat
     assert_int_equal(topic_world_delete(&w, "t"), TOPIC_UNKNOWN);
     assert_int_equal(topic_world_join(&w, id, "g", "c", 1000), TOPIC_UNKNOWN);
     assert_true(unconfirmed(id, &open) == (1u << a | 1u << b) && !open);
-    uint64_t other = topic_world_create(&w, "t", 2); /* Q11: another id */
-    assert_true(other > id && topics_find(w.t, SLICE_LIT("t"), &row) && row.id == other);
+    uint64_t other = topic_world_create(&w, "t", 2);
+    assert_int_equal(w.code, test_cluster_version() >= FEATURE_UNIQUE_OFFSETS ? TOPIC_DROPPING : TOPIC_DONE);
     topic_world_restore(&w);
     topic_world_confirm(&w, id, id, a); /* of the OPEN, late */
     topic_world_confirm(&w, id, version, a);
     assert_int_equal(unconfirmed(id, &open), 1u << b);
     topic_world_confirm(&w, id, version, b);
     assert_int_equal(unconfirmed(id, NULL), 0);
+    other = other != 0 ? other : topic_world_create(&w, "t", 2); /* Q11: another id */
+    assert_true(other > id && topics_find(w.t, SLICE_LIT("t"), &row) && row.id == other);
     struct topics_stats s;
     topics_stats(w.t, &s);
     assert_true(s.topics == 1 && s.groups == 0 && s.members == 0);
+}
+
+static void a_recreated_topic_begins_above_what_every_group_has_dropped(void **state)
+{
+    (void)state;
+    static const uint64_t ends[TOPIC_WORLD_GROUPS] = {5, 900, 0, 70};
+    if (test_cluster_version() < FEATURE_UNIQUE_OFFSETS) {
+        return;
+    }
+    uint64_t id = topic_world_create(&w, "t", TOPIC_WORLD_GROUPS);
+    assert_int_equal(w.row.first_offset, 0);
+    topic_world_delete(&w, "t");
+    uint64_t version = w.index;
+    for (uint32_t group = 0; group < TOPIC_WORLD_GROUPS; group++) {
+        assert_true(topic_world_create(&w, "t", 1) == 0 && w.code == TOPIC_DROPPING);
+        topic_world_begin(&w, TOPIC_OP_CONFIRM);
+        topic_put_confirm(&w.op, &(struct topic_confirm){id, version, group, ends[group]});
+        topic_world_apply(&w);
+        topic_world_restore(&w);
+    }
+    assert_true(topic_world_create(&w, "t", 1) != 0 && w.row.first_offset == 900);
+    topic_world_restore(&w);
+    assert_true(topic_world_create(&w, "t", 1) != 0 && w.row.first_offset == 900);
+    assert_true(topic_world_create(&w, "u", 1) != 0 && w.row.first_offset == 0);
 }
 
 static void what_must_still_be_heard_is_told_oldest_first_up_to_a_number(void **state)
@@ -513,6 +539,7 @@ int main(void)
         T(a_topic_is_spread_from_its_names_group_on), T(a_topic_is_made_once), T(configurations_out_of_bounds_are_refused),
         T(a_change_has_a_version_that_every_group_confirms), T(what_a_topic_is_cannot_change),
         T(a_deleted_topic_frees_its_name_and_is_dropped_everywhere), T(what_must_still_be_heard_is_told_oldest_first_up_to_a_number),
+        T(a_recreated_topic_begins_above_what_every_group_has_dropped),
         T(topics_are_listed_by_id), T(members_share_the_partitions), T(being_heard_of_changes_nothing_but_the_deadline),
         T(who_is_not_heard_of_leaves_at_the_next_operation), T(who_has_left_is_not_renewed),
         T(those_who_join_or_die_together_have_one_new_assignment),

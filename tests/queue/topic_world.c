@@ -55,8 +55,7 @@ static void take_reply(struct topic_world *w, enum topic_op_kind kind, struct re
 {
     w->code = (enum topic_code)reader_u8(&r);
     if (w->code == TOPIC_DONE && (kind == TOPIC_OP_CREATE || kind == TOPIC_OP_ALTER)) {
-        bool ok = topic_get_row(&r, &w->row, w->groups);
-        w->changed = reader_u8(&r) != 0;
+        bool ok = topic_get_changed_row(&r, &w->row, w->groups, &w->changed);
         syn_assert(ok);
     } else if (w->code == TOPIC_DONE && (kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW)) {
         uint32_t n = reader_u32(&r);

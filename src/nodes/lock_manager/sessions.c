@@ -95,8 +95,9 @@ bool route_attach(struct node *n, struct request *r)
 
 static struct outbox_state *ends_here(const struct node *n) { return &locks_of_node(n)->ends; }
 
-static void put_detached(struct node *n, struct request *r, const struct outbox_item *c)
+static void put_detached(struct node *n, struct request *r, const struct outbox_item *c, slice_t result)
 {
+    (void)result;
     put_op(n, r, &(struct lock_op){.kind = LOCK_OP_SESSION_DETACHED, .session = c->id, .group = c->group});
 }
 

@@ -139,7 +139,7 @@ static void apply_topics(struct node *n, struct node_group *g, const struct appl
 void queue_put_row_open(struct buf *out, const struct topic_row *row, uint32_t group)
 {
     struct buf parts = {0};
-    struct queue_open o = {.topic = row->id, .version = row->version, .name = row->name, .config = row->config};
+    struct queue_open o = {.topic = row->id, .version = row->version, .name = row->name, .config = row->config, .first_offset = row->first_offset};
     for (uint32_t p = 0; p < row->config.partitions; p++) {
         if (row->groups[p] == group) {
             buf_put_u32(&parts, p);
@@ -169,7 +169,7 @@ struct opened { struct buf op, confirms; /* struct topic_confirm */ bool opens; 
 static void put_opened(void *arg, const struct topic_row *row, uint32_t group, bool open)
 {
     struct opened *o = arg;
-    struct topic_confirm c = {row->id, row->version, group};
+    struct topic_confirm c = {row->id, row->version, group, 0};
     if (o->op.len == 0 || open) {
         buf_clear(&o->op);
         queue_put_carried(&o->op, &(struct queue_head){.kind = open ? QUEUE_OP_OPEN : QUEUE_OP_DROP}, row, group);
@@ -192,6 +192,7 @@ static void open_here(struct node *n, struct node_group *g, const struct applied
         for (size_t at = 0; at < o.confirms.len; at += sizeof(struct topic_confirm)) {
             struct topic_confirm c;
             memcpy(&c, o.confirms.ptr + at, sizeof c);
+            c.dropped_end = queue_sm_dropped_end(queue_machine(g)->sm);
             topics_confirmed(queue_machine(g)->topics, &c);
         }
     }
@@ -348,11 +349,12 @@ void queue_propose_due(struct node *n, struct node_group *g)
 static struct outbox_state *topics_carried(const struct node *n) { return &queue_here(n)->topics; }
 static bool is_done(slice_t result) { return result.ptr[0] == QUEUE_DONE; }
 
-static void put_confirm(struct node *n, struct request *r, const struct outbox_item *c)
+static void put_confirm(struct node *n, struct request *r, const struct outbox_item *c, slice_t result)
 {
+    uint64_t dropped_end = result.len > sizeof dropped_end ? le64_get(result.ptr + 1) : 0;
     buf_put_u8(&r->payload, SERVICE_TOPICS);
     topic_put_head(&r->payload, &(struct topic_head){.kind = TOPIC_OP_CONFIRM, .req = request_id_of(n, r), .low = request_low(n, topics_group(n), false)});
-    topic_put_confirm(&r->payload, &(struct topic_confirm){.topic = c->id, .version = c->version, .group = c->group});
+    topic_put_confirm(&r->payload, &(struct topic_confirm){.topic = c->id, .version = c->version, .group = c->group, .dropped_end = dropped_end});
 }
 
 static const struct outbox_ops TOPICS_CARRIED = {.service = SERVICE_QUEUE, .interval_ms = 50, .is_ack = is_done, .confirm = put_confirm, .state = topics_carried};

@@ -28,7 +28,7 @@ static struct reply_format operation_format(slice_t request)
     static const char *const forms[QUEUE_OP_MAX] = {
         /* A trailing "*" accepts any further bytes, because a refusal may carry details after its code. */
         [QUEUE_OP_OPEN] = "b",
-        [QUEUE_OP_DROP] = "b",
+        [QUEUE_OP_DROP] = "b*",
         [QUEUE_OP_PUBLISH] = "0[=" FORMAT(PUBLISH_ROW) "]",
         [QUEUE_OP_CLAIM] = "b{[" DELIVERY MESSAGE "]}*", /* "*" also covers a list of deliveries to undo */
         [QUEUE_OP_SETTLE] = "b{[=b]}",
@@ -57,8 +57,8 @@ static struct reply_format operation_format(slice_t request)
 static struct reply_format topics_format(slice_t request)
 {
     static const char *const forms[TOPIC_OP_MAX] = {
-        [TOPIC_OP_CREATE] = "b{" ROW "b}",
-        [TOPIC_OP_ALTER] = "b{" ROW "b}",
+        [TOPIC_OP_CREATE] = "b{" ROW "b}*",
+        [TOPIC_OP_ALTER] = "b{" ROW "b}*",
         [TOPIC_OP_DELETE] = "b",
         [TOPIC_OP_CONFIRM] = "b",
         [TOPIC_OP_JOIN] = "b{[=b{" ASSIGNMENT "}]}*",

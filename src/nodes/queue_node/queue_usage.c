@@ -76,8 +76,8 @@ bool creation_must_wait(struct node *n, struct node_group *g, slice_t op)
 {
     struct group_queue *q = group_queue(g);
     struct creation c = topics_predict(queue_machine(g)->topics, op);
-    if (!c.is_expected) {
-        return false;
+    if (c.is_early || !c.is_expected) {
+        return c.is_early;
     }
     uint64_t used[DATABASES], proposed = 0;
     for (uint32_t db = 0; db < DATABASES; db++) {

@@ -17,7 +17,8 @@ void queue_measure_tenants(struct node *n);
 void queue_set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels);
 
 /* Returns true if an operation of the directory must wait, because earlier ones may fill its database before a level
- * is recorded. A command of a few bytes can take megabytes. The next two functions keep track of those operations. */
+ * is recorded. A command of a few bytes can take megabytes. The next two functions keep track of those operations.
+ * A topic also waits until its deleted namesake has been dropped. */
 bool creation_must_wait(struct node *n, struct node_group *g, slice_t op);
 void creation_proposed(struct node *n, struct node_group *g, slice_t op);
 void creation_applied(struct node *n, struct node_group *g, const struct applied_op *e);

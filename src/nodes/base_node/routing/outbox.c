@@ -31,7 +31,7 @@ static void done_send(struct node *n, struct request *r, struct reply a)
     }
     struct request *confirm = request_new(n, node_groups_of(n, ops->service).first, REQUEST_WRITE, false, done_confirm);
     confirm->arg = r->arg;
-    ops->confirm(n, confirm, &ops->state(n)->items[r->arg2]);
+    ops->confirm(n, confirm, &ops->state(n)->items[r->arg2], a.bytes);
     request_submit(n, confirm);
 }
 

@@ -31,8 +31,8 @@ struct outbox_ops {
     uint32_t interval_ms; /* The minimum time between the starts of two rounds. */
     /* Returns true if the target group's result acknowledges the item. If NULL, every result does. */
     bool (*is_ack)(slice_t result);
-    /* Writes into the payload of `r` the operation that records that c->group has confirmed the item. */
-    void (*confirm)(struct node *n, struct request *r, const struct outbox_item *c);
+    /* Writes into the payload of `r` the operation that records that c->group has sent this result. */
+    void (*confirm)(struct node *n, struct request *r, const struct outbox_item *c, slice_t result);
     /* Returns the node's outbox_state for this kind of item. */
     struct outbox_state *(*state)(const struct node *n);
 };

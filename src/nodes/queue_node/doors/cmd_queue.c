@@ -218,7 +218,7 @@ static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
     m->sum += part == node_stream_group(m->n, buf_slice(&m->name));
     if (part == PART_OF_KEYS && reply.ptr[0] == TOPIC_DONE) {
         multi_fail(m, SLICE_LIT("-TOPICEXISTS a stream has this name: choose another name for the topic, or delete the stream with DEL\r\n"));
-    } else if (part == PART_OF_KEYS) {
+    } else if (part == PART_OF_KEYS || (part == PART_OF_GROUP_0 && reply.ptr[0] == TOPIC_DROPPING)) {
         m->sees_missing = false;
         send_change(m, TOPIC_OP_CREATE);
     } else if (part == PART_OF_EXISTING) {
@@ -239,10 +239,14 @@ static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
     struct topic_ref *t = m->topic;
     topic_take_row(m->n, t, reply);
     m->keep_errors = true;
-    for (uint32_t g = 0; t->state == TOPIC_KNOWN && groups_need_notify(m->n) && g < m->n->opt.groups; g++) {
+    struct reader rest = reader_of(slice_of(reply.ptr + 1, reply.len - 1));
+    uint32_t groups[LIMIT_PARTITIONS];
+    struct topic_row row;
+    bool changed, is_current = topic_get_changed_row(&rest, &row, groups, &changed) && t->state == TOPIC_KNOWN && t->id == row.id;
+    for (uint32_t g = 0; is_current && groups_need_notify(m->n) && g < m->n->opt.groups; g++) {
         if (topic_has_group(t, g)) {
             struct request *r = multi_op(m, g, QUEUE_OP_OPEN, g);
-            topic_put_open(&r->payload, t, g);
+            queue_put_row_open(&r->payload, &row, g);
             request_submit(m->n, r);
         }
     }

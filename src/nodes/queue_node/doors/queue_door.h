@@ -138,7 +138,6 @@ bool topic_has_group(const struct topic_ref *t, uint32_t group);
 void topics_release_txn(struct node *n, struct conn *c);                   /* a transaction of c needs no further row: lets go what it has asked for */
 /* The groups of a topic hear of it by OPEN and DROP. Else there is one alone, whose partitions come and go with the entry that changes the topic (group_queue.c). */
 bool groups_need_notify(const struct node *n);
-void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group); /* OPEN for a group of its */
 struct topic_ref *topic_by_id(struct node *n, uint64_t id);
 void topic_ask(struct node *n, struct topic_ref *t, enum topic_want want); /* Requests its row, unless that is under way. */
 void topic_invalidate(struct topic_ref *t, uint64_t id);          /* a group did not know it by this id: who needs the row next asks for it */

@@ -195,12 +195,6 @@ bool groups_need_notify(const struct node *n)
     return !consensus_is_bft(n->opt.protocol);
 }
 
-void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group)
-{
-    struct topic_row row = {.id = t->id, .version = t->version, .name = topic_name(t), .config = t->config, .groups = t->groups};
-    queue_put_row_open(out, &row, group);
-}
-
 struct opening {
     struct gather g;
     struct topic_ref *topic; /* held */
@@ -220,21 +214,21 @@ static const struct gather_kind OPENING = {.size = sizeof(struct opening), .take
 
 /* A topic that was made for these calls: they wait until its groups know it, else those that are there already would be overtaken
  * by later ones (a pipeline's order). */
-static void open_groups(struct node *n, struct topic_ref *t)
+static void open_groups(struct node *n, struct topic_ref *t, const struct topic_row *row)
 {
     uint64_t groups[LIMIT_PARTITIONS / 64] = {0};
     t->state = TOPIC_ASKED;
     struct opening *o = gather_new(n, &OPENING, NULL);
     o->topic = t;
     topic_hold(t);
-    for (uint32_t p = 0; p < t->config.partitions; p++) {
-        groups[t->groups[p] / 64] |= 1ull << (t->groups[p] % 64);
+    for (uint32_t p = 0; p < row->config.partitions; p++) {
+        groups[row->groups[p] / 64] |= 1ull << (row->groups[p] % 64);
     }
     for (uint32_t g = 0; g < n->opt.groups; g++) {
         if (groups[g / 64] >> (g % 64) & 1) {
             struct request *r = queue_request(n, g, QUEUE_OP_OPEN, gather_done);
             gather_await(&o->g, r, g);
-            topic_put_open(&r->payload, t, g);
+            queue_put_row_open(&r->payload, row, g);
             request_submit(n, r);
         }
     }
@@ -247,16 +241,17 @@ static void take_asked_row(struct node *n, struct topic_ref *t, const struct req
     struct reader rd = reader_of(a.bytes);
     uint8_t code = reader_u8(&rd);
     struct topic_row row;
+    bool changed;
     buf_clear(&t->error);
     t->state = TOPIC_MISSING;
     if (a.kind != REPLY_RESULT) {
         buf_append_slice(&t->error, a.bytes);
-    } else if (code == TOPIC_DONE && topic_get_row(&rd, &row, groups)) {
+    } else if (code == TOPIC_DONE && topic_get_changed_row(&rd, &row, groups, &changed)) {
         t->state = TOPIC_NOT_ASKED;
         topic_learn(n, t, &row);
-        t->was_created = r->arg2 != 0 && reader_u8(&rd) == 1;
+        t->was_created = r->arg2 != 0 && changed;
         if (t->was_created && groups_need_notify(n)) {
-            open_groups(n, t);
+            open_groups(n, t, &row);
         }
     } else {
         topic_code_error(&t->error, code == TOPIC_DONE ? TOPIC_UNKNOWN : code, topic_name(t));
@@ -265,6 +260,7 @@ static void take_asked_row(struct node *n, struct topic_ref *t, const struct req
 }
 
 static void done_row(struct node *n, struct request *r, struct reply a);
+static void send_create(struct node *n, struct topic_ref *t);
 static struct request *row_request(struct node *n, struct topic_ref *t, enum queue_query_kind kind, request_done_fn done);
 
 /* Completes the lookup that done_create began. If the topic does not exist, the refusal to create it stands. */
@@ -279,6 +275,11 @@ static void done_create(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     enum error_word word;
+    if (t->state == TOPIC_ASKED && a.kind == REPLY_RESULT && a.bytes.ptr[0] == TOPIC_DROPPING) {
+        send_create(n, t); /* The leader holds it back this time (queue_usage.h). */
+        topic_release(queue_doors(n), t);
+        return;
+    }
     if (t->state != TOPIC_ASKED || a.kind != REPLY_REFUSED || !error_find(a.bytes, &word) || word != ERROR_FULL) {
         done_row(n, r, a);
         return;

@@ -78,6 +78,9 @@ void queue_put_open(struct buf *out, const struct queue_open *o)
     buf_put_u8(out, c->stream);
     buf_put_u32(out, o->n_parts);
     buf_append_slice(out, o->parts);
+    if (o->first_offset > 0) {
+        buf_put_u64(out, o->first_offset);
+    }
 }
 
 bool queue_get_open(struct reader *r, struct queue_open *o)
@@ -97,6 +100,7 @@ bool queue_get_open(struct reader *r, struct queue_open *o)
     c->stream = reader_u8(r);
     o->n_parts = reader_u32(r);
     o->parts = get_array(r, o->n_parts, 4);
+    o->first_offset = reader_left(r) > 0 ? reader_u64(r) : 0;
     return reader_done(r) && c->ordered <= 1 && c->stream <= 1 && o->n_parts <= LIMIT_PARTS_PER_CLAIM;
 }
 

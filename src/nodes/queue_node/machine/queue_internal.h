@@ -262,6 +262,7 @@ struct topic {
     struct topic *older;       /* of the same name, newest first (queue_names.c) */
     struct snap_item all;       /* sm.topics_all, in the order of creation */
     uint64_t id, version;
+    uint64_t first_offset;     /* Lower offsets belong to deleted topics of its name. */
     struct topic_config config;
     struct partition **parts;  /* by number */
     uint32_t n_parts;
@@ -327,6 +328,7 @@ struct queue_sm {
     uint64_t flushed_serial;   /* streams whose partition has a lower serial are deleted, and wait to be freed */
     struct vec spilled;        /* uint8_t *, owned: bodies that queue_out.appended of the last apply points to */
     struct vec dropped;        /* struct dropped, oldest first */
+    uint64_t dropped_end;      /* see queue_sm_dropped_end() */
     struct dedup dedup;
     struct { struct map by_name; struct list in_use; uint32_t n; uint64_t bytes; } fences; /* queue_fence.c */
     struct row_store rows;     /* These seven belong to queue_jobs.h, queue_batches.h and queue_outcomes.h. */

@@ -24,6 +24,7 @@ static bool load_head(struct queue_sm *sm, struct reader *r)
         d->time_ms = reader_u64(r);
         r->ok = r->ok && d->time_ms <= sm->time_ms;
     }
+    sm->dropped_end = reader_left(r) > 0 ? reader_u64(r) : 0;
     wheel_init(&sm->wheel, sm->time_ms);
     return reader_done(r);
 }
@@ -36,6 +37,7 @@ static bool load_topic(struct queue_sm *sm, struct reader *r)
     }
     struct topic *t = topic_new(sm, o.topic, o.name, o.version);
     t->config = o.config;
+    t->first_offset = o.first_offset;
     if (t->config.stream) {
         stream_add(sm, t);
     }

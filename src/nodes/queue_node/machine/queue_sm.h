@@ -152,7 +152,8 @@ enum group_action { GROUP_CREATE = 1, GROUP_DESTROY, GROUP_CREATE_CONSUMER, GROU
 enum seek_to { SEEK_BEGIN = 1, SEEK_END, SEEK_OFFSET, SEEK_ID /* after an ID; only for SEEK, from FEATURE_ENGINE on */ };
 
 /* Decoded operations; slices point into the entry. Arrays come out of iterators, so that nothing is allocated per message. */
-struct queue_open { uint64_t topic, version; slice_t name; struct topic_config config; uint32_t n_parts; slice_t parts; /* u32 each */ };
+struct queue_open { uint64_t topic, version; slice_t name; struct topic_config config; uint32_t n_parts; slice_t parts; /* u32 each */
+                    uint64_t first_offset; /* 0 before FEATURE_UNIQUE_OFFSETS */ };
 struct queue_claim {
     uint64_t topic;
     slice_t group, consumer;
@@ -229,7 +230,8 @@ void queue_put_reset_fence(struct buf *out, const struct queue_reset_fence *o);
 bool queue_get_reset_fence(struct reader *r, struct queue_reset_fence *o);
 
 /* Results. The reply of an operation is binary, laid out per kind; doors make RESP and JSON of it. First a u8 queue_code.
- *   OPEN, DROP, RELEASE, TICK, AGAIN  nothing more
+ *   OPEN, RELEASE, TICK, AGAIN     nothing more
+ *   DROP                           u64 queue_sm_dropped_end(), unless that is 0
  *   PUBLISH                        u32 n, then per message: u8 publish_status, u64 offset, u64 id.ms, u64 id.seq; FENCED: the newest token for the offset
  *   CLAIM                          u32 n, then n deliveries (struct delivery, queue_put_delivery); n = 0 is not remembered: ask again
  *   SETTLE                         u32 n, then u8 settle_status each
@@ -420,6 +422,8 @@ struct group_info {
 struct dead_info { uint64_t offset; struct stream_id id; uint32_t deliveries; slice_t reason; uint64_t died_wall_ms; };
 struct pending_info { uint64_t offset; struct stream_id id; slice_t consumer; uint64_t idle_ms; uint32_t deliveries; uint64_t generation, delivery; };
 struct consumer_info { slice_t name; uint64_t pending, idle_ms, inactive_ms; };
+/* Returns an offset above all that the topics which this Raft group has dropped had assigned. */
+uint64_t queue_sm_dropped_end(const struct queue_sm *sm);
 uint64_t queue_sm_topic_now(const struct queue_sm *sm, uint64_t topic); /* the id of the one with that root; 0: there is none */
 bool queue_sm_topic(const struct queue_sm *sm, uint64_t topic, struct topic_config *config, slice_t *name, uint64_t *version);
 /* Calls fn for each topic that has partitions in this group, in the order of creation. */

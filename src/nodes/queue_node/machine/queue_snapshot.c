@@ -25,6 +25,9 @@ static void save_head(const struct queue_sm *sm, struct buf *out)
         buf_put_u64(out, d->topic);
         buf_put_u64(out, d->time_ms);
     }
+    if (sm->dropped_end > 0) {
+        buf_put_u64(out, sm->dropped_end);
+    }
     record_end(out, at);
     if (sm->memory_level > 0) {
         at = record_begin(out, QREC_MEMORY);
@@ -43,7 +46,8 @@ static void save_head(const struct queue_sm *sm, struct buf *out)
 static void put_topic(const struct snap_item *x, struct buf *out)
 {
     const struct topic *t = CONTAINER_OF(x, struct topic, all);
-    queue_put_open(out, &(struct queue_open){.topic = t->id, .version = t->version, .name = topic_name(t), .config = t->config});
+    queue_put_open(out, &(struct queue_open){.topic = t->id, .version = t->version, .name = topic_name(t), .config = t->config,
+                                             .first_offset = t->first_offset});
 }
 
 const struct snap_table queue_table_topics = {QAT_TOPICS, QREC_TOPIC, put_topic};

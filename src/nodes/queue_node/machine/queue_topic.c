@@ -6,6 +6,7 @@
 #include "nodes/queue_node/machine/queue_stored.h"
 
 #include "utils/alloc.h"
+#include "utils/compare.h"
 #include "utils/hash.h"
 
 enum { DROPPED_MAX = 10000 }; /* remembered; by age like answered requests */
@@ -167,6 +168,7 @@ static void topic_configure(struct queue_sm *sm, struct topic *t, const struct q
     bool was_log = topic_is_log(t);
     snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
     t->version = o->version;
+    t->first_offset = is_new ? o->first_offset : t->first_offset;
     t->config = o->config;
     t->config.ordered = ordered;
     t->config.stream = stream;
@@ -177,7 +179,7 @@ static void topic_configure(struct queue_sm *sm, struct topic *t, const struct q
         uint32_t number = le32_get(o->parts.ptr + (size_t)i * 4);
         if (topic_part(t, number) == NULL) {
             struct partition *p = topic_add_part(sm, t, number);
-            p->start = p->floor = p->end = topic_root(t->id) >= LATER_TOPICS ? topic_root(t->id) : 0;
+            p->start = p->floor = p->end = max_u64(t->first_offset, topic_root(t->id) >= LATER_TOPICS ? topic_root(t->id) : 0);
         }
     }
     for (uint32_t i = 0; i < t->n_parts; i++) {
@@ -209,9 +211,17 @@ void topic_drop_id(struct queue_sm *sm, uint64_t id)
     if (!dropped_lately(sm, topic_root(id))) {
         *(struct dropped *)vec_push(&sm->dropped, sizeof(struct dropped)) = (struct dropped){topic_root(id), sm->time_ms};
     }
+    for (uint32_t i = 0; t != NULL && i < t->n_parts && sm->cluster_version >= FEATURE_UNIQUE_OFFSETS; i++) {
+        sm->dropped_end = max_u64(sm->dropped_end, t->parts[i]->end);
+    }
     if (t != NULL) {
         topic_destroy(sm, t);
     }
+}
+
+uint64_t queue_sm_dropped_end(const struct queue_sm *sm)
+{
+    return sm->dropped_end;
 }
 
 void queue_op_open(struct queue_sm *sm, struct reader *r)
@@ -249,7 +259,10 @@ void queue_op_drop(struct queue_sm *sm, struct reader *r)
     while (reader_left(r) > 0) {
         topic_drop_id(sm, reader_u64(r));
     }
-    queue_reply(sm, QUEUE_DONE);
+    struct buf *reply = queue_reply(sm, QUEUE_DONE);
+    if (sm->dropped_end > 0) {
+        buf_put_u64(reply, sm->dropped_end);
+    }
 }
 
 struct partition *part_or_refuse(struct queue_sm *sm, uint64_t topic, uint32_t number)

@@ -176,7 +176,8 @@ void topic_drop(struct topics *t, struct topic *x)
 
 struct topic_row topic_row_of(const struct topic *x)
 {
-    return (struct topic_row){.id = x->id, .version = x->version, .name = topic_row_name(x), .config = x->config, .groups = x->groups};
+    return (struct topic_row){.id = x->id, .version = x->version, .name = topic_row_name(x), .config = x->config, .groups = x->groups,
+                              .first_offset = x->first_offset};
 }
 
 static bool same_config(const struct topic_config *a, const struct topic_config *b)
@@ -198,6 +199,9 @@ static void put_row(struct buf *reply, const struct topic *x, bool changed)
     struct topic_row row = topic_row_of(x);
     topic_put_row(reply, &row);
     buf_put_u8(reply, changed);
+    if (x->first_offset > 0) {
+        buf_put_u64(reply, x->first_offset);
+    }
 }
 
 bool topic_get_create(const struct topics *t, struct reader *r, struct topic_create *o)
@@ -219,7 +223,7 @@ static void op_create(struct topics *t, struct reader *r, struct buf *reply, siz
         return;
     }
     struct topic *x = topic_named_in(t, o.name);
-    enum topic_code code = x == NULL ? topics_admit_topic(t, o.name) : TOPIC_DONE;
+    enum topic_code code = x != NULL ? TOPIC_DONE : topics_is_dropping(t, o.name) ? TOPIC_DROPPING : topics_admit_topic(t, o.name);
     if (x != NULL && !o.maybe && !(same_config(&x->config, &o.config) && topic_has_placement(t, x, o.placement))) {
         topic_refuse(reply, at, TOPIC_EXISTS);
     } else if (x != NULL) {
@@ -227,7 +231,9 @@ static void op_create(struct topics *t, struct reader *r, struct buf *reply, siz
     } else if (code != TOPIC_DONE) {
         topic_refuse(reply, at, code);
     } else {
-        put_row(reply, topics_new_row(t, t->index, o.name, &o.config, o.placement), true);
+        x = topics_new_row(t, t->index, o.name, &o.config, o.placement);
+        x->first_offset = o.config.stream ? 0 : topics_first_offset(t, o.name);
+        put_row(reply, x, true);
     }
 }
 
@@ -267,6 +273,7 @@ static void op_delete(struct topics *t, struct reader *r, struct buf *reply, siz
         topic_refuse(reply, at, TOPIC_UNKNOWN);
         return;
     }
+    former_names_add(t, name);
     topic_end(t, x);
 }
 
@@ -277,6 +284,7 @@ void topics_confirmed(struct topics *t, const struct topic_confirm *o)
         return;
     }
     topic_changes(t, x);
+    t->former.end = t->former.has_names && o->dropped_end > t->former.end ? o->dropped_end : t->former.end;
     x->unconfirmed[o->group] = 0;
     x->n_unconfirmed--;
     t->n_unconfirmed--;
@@ -290,6 +298,7 @@ static void op_confirm(struct topics *t, struct reader *r)
     struct topic_confirm o = {.topic = reader_u64(r)};
     o.version = reader_u64(r);
     o.group = reader_u32(r);
+    o.dropped_end = t->cluster_version >= FEATURE_UNIQUE_OFFSETS && reader_left(r) > 0 ? reader_u64(r) : 0;
     if (reader_done(r)) {
         topics_confirmed(t, &o);
     }

@@ -30,7 +30,8 @@ struct topic_head { enum topic_op_kind kind; struct request_id req; uint64_t low
 /* From FEATURE_PLACEMENT on, a CREATE or ALTER ends with one of these values, unless it asks for the default. */
 enum topic_placement { TOPIC_DEFAULT_PLACEMENT, TOPIC_SPREAD, TOPIC_COLOCATE };
 struct topic_create { slice_t name; bool maybe; struct topic_config config; enum topic_placement placement; };
-struct topic_confirm { uint64_t topic, version; uint32_t group; };
+/* `dropped_end` is that group's queue_sm_dropped_end(). It is 0 after an OPEN, and before FEATURE_UNIQUE_OFFSETS. */
+struct topic_confirm { uint64_t topic, version; uint32_t group; uint64_t dropped_end; };
 struct topic_join { uint64_t topic; slice_t group, consumer; uint64_t ttl_ms; uint64_t node; /* node_id_t of the door it came in by */ };
 /* From FEATURE_SHARED_GROUPS on, the members of a JOIN or RENEW may be followed by one of these for each of them. */
 struct topic_join_terms {
@@ -61,7 +62,8 @@ void topic_put_join_terms(struct buf *out, const struct topic_join_terms *terms)
 void topic_put_member(struct buf *out, const struct topic_member *m);  /* LEAVE, FORGET */
 
 /* Replies, binary: u8 topic_code, then
- *   CREATE, ALTER      a topic row as topic_put_row writes it, u8 1 when it was made or changed by this operation
+ *   CREATE, ALTER      a topic row as topic_put_row writes it, u8 1 when it was made or changed by this operation,
+ *                      and its u64 first_offset unless that is 0
  *   DELETE, CONFIRM    nothing
  *   JOIN, RENEW        u32 n, then per member: u8 topic_code; when OK: its assignment (reply_rows.h).
  *                      One generation for all that joined; malformed: LIMIT alone, and nobody has joined
@@ -73,7 +75,8 @@ void topic_put_member(struct buf *out, const struct topic_member *m);  /* LEAVE,
 enum topic_code { TOPIC_DONE = 0, TOPIC_UNKNOWN, TOPIC_EXISTS /* with another config */, TOPIC_BAD_CHANGE /* of what may not change */,
                   TOPIC_LIMIT, TOPIC_NO_GROUP, TOPIC_HAS_MEMBERS, TOPIC_NO_MEMBER, TOPIC_IS_SHARED, TOPIC_NOT_SHARED,
                   /* These refuse a database, from FEATURE_TENANTS on. */
-                  TOPIC_TOO_MANY, TOPIC_NO_MEMORY, TOPIC_NO_DISK, TOPIC_NO_MEMORY_FOR_GROUP, TOPIC_NO_MEMORY_FOR_MEMBER };
+                  TOPIC_TOO_MANY, TOPIC_NO_MEMORY, TOPIC_NO_DISK, TOPIC_NO_MEMORY_FOR_GROUP, TOPIC_NO_MEMORY_FOR_MEMBER,
+                  TOPIC_DROPPING /* A deleted topic of that name still has partitions, so CREATE must be sent again. */ };
 
 struct topic_row {
     uint64_t id;          /* index of the entry that made it: never used twice */
@@ -81,10 +84,14 @@ struct topic_row {
     slice_t name;
     struct topic_config config;
     const uint32_t *groups; /* config.partitions of them: which group has the partition */
+    uint64_t first_offset; /* where its partitions begin; topic_put_row leaves it out */
 };
 void topic_put_row(struct buf *out, const struct topic_row *row);
 /* groups: the caller's array of at least LIMIT_PARTITIONS; the row points into it and into the reader's bytes. */
 bool topic_get_row(struct reader *r, struct topic_row *row, uint32_t *groups);
+
+/* Works like topic_get_row for the reply to CREATE or ALTER, and also reads what follows the row there, if anything. */
+bool topic_get_changed_row(struct reader *r, struct topic_row *row, uint32_t *groups, bool *changed);
 
 /* Places the partitions of a new topic. The first goes to the group of the name (name_place), and so do all others if the name has a
  * {tag}. Otherwise the groups take turns, so that the topic is spread as evenly as its number of partitions allows (Q10). */

@@ -112,7 +112,8 @@ struct creation topics_predict(const struct topics *t, slice_t op)
         return (struct creation){database_of(o.name),
                                  ROW_BYTES + 2 * o.name.len +
                                      (uint64_t)o.config.partitions * (PARTITION_BYTES + POSITION_BYTES),
-                                 topic_named_in(t, o.name) == NULL && topics_admit_topic(t, o.name) == TOPIC_DONE};
+                                 topic_named_in(t, o.name) == NULL && topics_admit_topic(t, o.name) == TOPIC_DONE,
+                                 topics_is_dropping(t, o.name)};
     }
     /* A client's command joins a single member. */
     const struct topic *x =
@@ -122,5 +123,5 @@ struct creation topics_predict(const struct topics *t, slice_t op)
     }
     uint32_t db = database_of(topic_row_name(x));
     return (struct creation){db, (uint64_t)x->config.partitions * POSITION_BYTES,
-                             t->levels.topics[db] == LEVEL_AMPLE && consumer_group_find(t, x, j.group) == NULL};
+                             t->levels.topics[db] == LEVEL_AMPLE && consumer_group_find(t, x, j.group) == NULL, false};
 }

@@ -17,6 +17,7 @@ struct creation {
     uint32_t database;
     uint64_t bytes;   /* what its partitions or positions take; 0 for an operation that never creates any */
     bool is_expected; /* It does not exist, and would be admitted now. */
+    bool is_early;    /* The directory would reply TOPIC_DROPPING. */
 };
 
 /* Describes an operation of the directory without applying it. */

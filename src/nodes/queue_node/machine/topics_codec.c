@@ -57,6 +57,9 @@ void topic_put_confirm(struct buf *out, const struct topic_confirm *o)
     buf_put_u64(out, o->topic);
     buf_put_u64(out, o->version);
     buf_put_u32(out, o->group);
+    if (o->dropped_end > 0) {
+        buf_put_u64(out, o->dropped_end);
+    }
 }
 
 void topic_put_join(struct buf *out, uint32_t n)
@@ -116,4 +119,12 @@ bool topic_get_row(struct reader *r, struct topic_row *row, uint32_t *groups)
     }
     row->groups = groups;
     return r->ok;
+}
+
+bool topic_get_changed_row(struct reader *r, struct topic_row *row, uint32_t *groups, bool *changed)
+{
+    bool valid = topic_get_row(r, row, groups);
+    *changed = reader_left(r) > 0 && reader_u8(r) == 1;
+    row->first_offset = reader_left(r) > 0 ? reader_u64(r) : 0;
+    return valid && r->ok;
 }

@@ -16,6 +16,7 @@ struct topic {
     struct map_node by_name, by_id;
     struct snap_item all;      /* topics.all by id; topics.deleted once it is */
     uint64_t id, version;
+    uint64_t first_offset;    /* as in struct topic_row */
     struct topic_config config;
     uint32_t *groups;         /* owned; config.partitions of them */
     bool deleted;
@@ -70,6 +71,8 @@ struct topics_snap {
 
 struct topics_load;
 
+enum { FORMER_NAMES_BYTES = 8192 };
+
 struct topics {
     struct topics_options opt;
     uint32_t cluster_version;           /* nodes/base_node/membership/cluster_version.h */
@@ -94,6 +97,8 @@ struct topics {
     struct topics_snap snap;
     struct topics_load *load; /* owned; NULL: none of its records is being read */
     bool restored;
+    /* What is known of deleted topics: a filter of their names, and the highest end of a partition that was dropped. */
+    struct { uint8_t names[FORMER_NAMES_BYTES]; bool has_names; uint64_t end; } former;
 };
 
 static inline slice_t topic_row_name(const struct topic *t) { return slice_of(t->name, t->name_len); }
@@ -159,6 +164,13 @@ bool topic_has_placement(const struct topics *t, const struct topic *x, enum top
 void topics_note_version(struct topics *t);
 /* Returns true if topics are spread by default only because the cluster was upgraded. Snapshots must record that. */
 bool topics_keep_old_default(const struct topics *t);
+
+/* topics_former_names.c: Records the name of a topic that is being deleted. */
+void former_names_add(struct topics *t, slice_t name);
+/* Returns true while a Raft group has yet to confirm that it has dropped a topic of this name. */
+bool topics_is_dropping(const struct topics *t, slice_t name);
+/* Returns an offset above those of all deleted topics of this name. Requires that none is still being dropped. */
+uint64_t topics_first_offset(const struct topics *t, slice_t name);
 
 /* topics_reshard.c: Works like topic_place for a cluster whose groups have been split. */
 void topic_place_split(const struct shard_map *map, slice_t name, uint32_t partitions, uint32_t *out);

@@ -14,6 +14,8 @@ void topic_put_saved(const struct topic *x, struct buf *out)
     if (x->end_ms != 0) {
         buf_put_u64(out, x->end_ms);
         buf_put_u64(out, x->end_unix_ms);
+    } else if (x->first_offset != 0) {
+        buf_put_u64(out, x->first_offset);
     }
 }
 
@@ -41,6 +43,7 @@ static bool add_row(struct topics *t, const struct topic_row *row, slice_t uncon
     stream_ends_at(t, x, end->ms, end->unix_ms);
     x->version = row->version;
     x->floor = floor;
+    x->first_offset = row->first_offset;
     memcpy(x->groups, row->groups, row->config.partitions * sizeof *x->groups);
     t->n_unconfirmed -= x->n_unconfirmed;
     x->n_unconfirmed = 0;
@@ -65,6 +68,7 @@ bool topic_get_saved(struct topics *t, slice_t body)
     slice_t unconfirmed = reader_take(&r, t->opt.groups);
     uint64_t floor = reader_u64(&r);
     struct saved_end end = {0};
+    row.first_offset = reader_left(&r) == sizeof row.first_offset ? reader_u64(&r) : 0;
     if (reader_left(&r) > 0) {
         end = (struct saved_end){.ms = reader_u64(&r)};
         end.unix_ms = reader_u64(&r);
@@ -113,6 +117,7 @@ static uint64_t hash_group(const struct consumer_group *g)
 uint64_t topics_state_hash(const struct topics *t)
 {
     uint64_t sum = dedup_hash(&t->dedup) + t->next_serial + topics_keep_old_default(t);
+    sum += t->former.has_names ? hash_bytes(t->former.end, slice_of(t->former.names, sizeof t->former.names)) : 0;
     const struct list *lists[] = {&t->all, &t->deleted};
     for (int i = 0; i < 2; i++) {
         list_each(it, (struct list *)lists[i]) {

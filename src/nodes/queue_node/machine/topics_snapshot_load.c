@@ -31,6 +31,17 @@ static bool load_head(struct topics *t, struct reader *r)
     return reader_done(r);
 }
 
+static bool load_former(struct topics *t, struct reader *r)
+{
+    t->former.end = reader_u64(r);
+    slice_t names = reader_take(r, sizeof t->former.names);
+    t->former.has_names = reader_done(r);
+    if (t->former.has_names) {
+        memcpy(t->former.names, names.ptr, names.len);
+    }
+    return t->former.has_names;
+}
+
 /* Finishes the consumer group whose members were being read, if any. Returns false if it is inconsistent. */
 static bool group_complete(struct topics_load *l)
 {
@@ -109,6 +120,8 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     switch (kind) {
     case TREC_HEAD:
         return load_head(t, &r);
+    case TREC_FORMER:
+        return load_former(t, &r);
     case TREC_TOPIC:
         return t->stats.groups == 0 && topic_get_saved(t, body);
     case TREC_GROUP:

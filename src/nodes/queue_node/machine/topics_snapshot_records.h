@@ -4,6 +4,7 @@
  * The records are these, in the order of writing:
  *
  * - HEAD: index, term, log time, digest, next serial number, counters.
+ * - FORMER, once a topic has been deleted: the highest end of a dropped partition, and the filter of deleted names.
  * - TOPIC: the topics in the order of creation, and then deleted ones that a Raft group must still drop.
  * - deduplication records: recent replies.
  * - GROUP: the consumer groups, by topic and then in the order of creation, each followed by its MEMBERs.
@@ -24,6 +25,7 @@ enum topics_record_kind {
     TREC_GROUP,
     TREC_MEMBER,
     TREC_END,
+    TREC_FORMER,
 };
 
 #endif

@@ -124,6 +124,12 @@ void topics_snapshot_begin(struct topics *t)
         buf_put_u8(&t->snap_writer.out, 1);
     }
     record_end(&t->snap_writer.out, at);
+    if (t->former.has_names) {
+        at = record_begin(&t->snap_writer.out, TREC_FORMER);
+        buf_put_u64(&t->snap_writer.out, t->former.end);
+        buf_append(&t->snap_writer.out, t->former.names, sizeof t->former.names);
+        record_end(&t->snap_writer.out, at);
+    }
 }
 
 /* Writes the current consumer group and its members, resuming where the previous step stopped. Returns false if the
