@@ -22,6 +22,8 @@ typedef void topic_action(struct topic_model *t, uint32_t group);
 
 /* Sends a pipeline of QUEUE.PUBLISH and QUEUE.PUBLISHBATCH. */
 topic_action act_publish;
+/* Publishes a message with an ID, and repeats that before and after cancelling it. */
+topic_action act_repeat;
 /* Adds a consumer with QUEUE.JOIN. */
 topic_action act_join;
 /* Lets some consumers call QUEUE.CONSUME at the same time. */

@@ -93,6 +93,7 @@ void scenario_topic(struct episode *e)
                                             act_leave,
                                             act_drain,
                                             act_recreate,
+                                            act_repeat,
                                             act_alter,
                                             act_seek,
                                             act_switch_group,
@@ -134,7 +135,7 @@ void scenario_receipts(struct episode *e)
 
 void scenario_publish_order(struct episode *e)
 {
-    static topic_action *const ACTIONS[] = {act_publish, act_publish, act_recreate, NULL};
+    static topic_action *const ACTIONS[] = {act_publish, act_publish, act_repeat, act_recreate, NULL};
     run(draw_topic(e), 1, ACTIONS);
 }
 

@@ -64,6 +64,43 @@ void act_publish(struct topic_model *t, uint32_t group)
     }
 }
 
+/* Publishes the next message with an ID, and with a name for the call. */
+static slice_t publish_with_id(struct topic_model *t, const struct topic_message *m, uint32_t key, uint32_t id,
+                               uint32_t call)
+{
+    struct buf payload = {0};
+    topic_payload(t, m, &payload);
+    slice_t reply = episode_call(t->episode, topic_connection(t),
+                                 "QUEUE.PUBLISH %s %.*s HEADER priority 0 KEY %u IDEM call%u ID repeat%u",
+                                 t->episode->name, (int)payload.len, (const char *)payload.ptr, key, call, id);
+    buf_fini(&payload);
+    return reply;
+}
+
+void act_repeat(struct topic_model *t, uint32_t group)
+{
+    (void)group;
+    struct episode *e = t->episode;
+    uint32_t id = t->count, key = 1 + episode_draw(e, TOPIC_KEYS), other_key = 1 + key % TOPIC_KEYS;
+    if (id + 2 > TOPIC_MESSAGES) {
+        return;
+    }
+    struct topic_message *m = &t->messages[t->count++];
+    *m = (struct topic_message){.key = key};
+    topic_on_published(t, m, publish_with_id(t, m, key, id, 0));
+    expect(e, slice_eq(reply_text(publish_with_id(t, m, key, id, 1)), slice_str(m->id)), "Q9: %s was stored again",
+           m->id);
+    expect(e, reply_begins(publish_with_id(t, m, other_key, id, 2), "-DUPLICATE "),
+           "Q9: %s was repeated with another key", m->id);
+    topic_remove(t, m);
+    expect_integer(e, episode_call(e, topic_connection(t), "QUEUE.CANCEL %s FORCE %s", e->name, m->id), 1);
+    expect(e, slice_eq(reply_text(publish_with_id(t, m, key, id, 0)), slice_str(m->id)),
+           "Q9: a retry has brought %s back", m->id);
+    m = &t->messages[t->count++];
+    *m = (struct topic_message){.key = other_key};
+    topic_on_published(t, m, publish_with_id(t, m, other_key, id, 3));
+}
+
 /* --- Consuming */
 
 static const char *mode_option(const struct topic_model *t, uint32_t group)

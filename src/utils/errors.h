@@ -94,7 +94,7 @@
     X(NOBATCH, 409, "No open batch of that name can take another member in the topic's Raft group. Nothing was stored.", \
       "Publish the batch's last message first, with AFTER, and give all its topics the same hash tag.")  \
     X(DUPLICATE, 409,                                                                                                  \
-      "A publish with NX has the ID of an earlier one, which may have been cancelled since. Nothing was stored.",      \
+      "A publish has the ID of an earlier one, and either NX or another KEY. Nothing was stored.",                     \
       "To publish another message, choose a new ID.")                                                                  \
     X(TOPICEXISTS, 409,                                                                                                \
       "A topic with this name already exists and has different options, or a stream has this name.",                   \

@@ -36,7 +36,7 @@
     X(DATABASE_REFUSED_TOTAL, COUNTER, "synaxis_database_refused_total", DATABASE,                                     \
       "Requests that were refused because the database was full.")                                                     \
     X(DATABASE_IDS_FORGOTTEN_TOTAL, COUNTER, "synaxis_database_ids_forgotten_total", DATABASE,                         \
-      "Message IDs and IDEM ids that this node's replicas forgot early, so that a retry would count as new.")          \
+      "IDEM ids of locks that this node's replicas forgot early, so that a retry would count as new.")                 \
     X(DATABASE_LARGEST_TOPIC, GAUGE, "synaxis_database_largest_topic", DATABASE_TOPIC,                                 \
       "1 for the largest topic of a database that is refused queues or disk.")                                         \
     X(ACTIVE_LOCKS, GAUGE, "synaxis_active_locks", LOCK_TYPE, "Locks held.")         \

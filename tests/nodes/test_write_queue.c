@@ -56,7 +56,7 @@ static void publish(int count)
     }
 }
 
-/* Expects `count` replies with consecutive offsets, which may start again at 0 once. */
+/* Expects `count` replies with consecutive offsets, which may jump once, to those of a recreated topic. */
 static void expect_in_order(int count)
 {
     four_run(f, SETTLE_MS);
@@ -65,7 +65,7 @@ static void expect_in_order(int count)
         at = strchr(at + 3, ':') + 1;
         long offset = strtol(at, NULL, 10);
         if (previous >= 0 && offset != previous + 1) {
-            assert_int_equal(offset + restarts++, 0);
+            assert_true(offset > previous && restarts++ == 0);
         }
         previous = offset;
     }
@@ -141,7 +141,7 @@ static void test_waiting_messages_outlive_their_connection(void **state)
     publish(3);
     four_close(f, producer, 0);
     four_run(f, SETTLE_MS);
-    assert_non_null(strstr(four_ask(f, admin, 0, "QUEUE.PUBLISH t m KEY ann"), ":3\r\n"));
+    assert_non_null(strstr(four_ask(f, admin, 0, "QUEUE.PUBLISH t m KEY ann"), ":4\r\n"));
     assert_int_equal(four_node(f, producer)->pending_work, 0);
 }
 

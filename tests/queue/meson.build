@@ -18,6 +18,7 @@ test('queue_deferred', executable('test_queue_deferred', 'test_queue_deferred.c'
 test('queue_stored', executable('test_queue_stored', 'test_queue_stored.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 300)
 test('queue_subscribe', executable('test_queue_subscribe', 'test_queue_subscribe.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_deduplication', executable('test_queue_deduplication', 'test_queue_deduplication.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
+test('queue_publisher_ids', executable('test_queue_publisher_ids', 'test_queue_publisher_ids.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_priority', executable('test_queue_priority', 'test_queue_priority.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 120)
 test('queue_fence', executable('test_queue_fence', 'test_queue_fence.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_size', executable('test_queue_size', 'test_queue_size.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')

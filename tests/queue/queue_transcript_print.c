@@ -130,6 +130,10 @@ static void print_published(struct script *s, struct reader r)
             buf_printf(&s->trace, "  = %s offset %llu of partition %llu\n", words[status], (ull)offset, (ull)seq);
             continue;
         }
+        if (status == PUBLISH_DUPLICATE) {
+            buf_printf(&s->trace, "  = %s offset %llu\n", words[status], (ull)offset);
+            continue;
+        }
         buf_printf(&s->trace, "  = %s offset %llu id %llu-%llu\n", words[status], (ull)offset, (ull)ms, (ull)seq);
     }
 }

@@ -61,7 +61,7 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
     slice_t name = SLICE_LIT("g"), offset = slice_of(eight, 8);
     switch ((enum queue_op_kind)kind) {
     case QUEUE_OP_OPEN:
-        queue_put_open(b, &(struct queue_open){topic, 9, name, {.partitions = 1}, 1, slice_of(eight, 4)});
+        queue_put_open(b, &(struct queue_open){topic, 9, name, {.partitions = 1}, 1, slice_of(eight, 4), 0});
         break;
     case QUEUE_OP_DROP:
     case QUEUE_OP_MANAGE_STREAM:

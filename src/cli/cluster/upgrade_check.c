@@ -26,6 +26,8 @@ static const struct {
     {13, "QUEUE.SEEK to an offset or a time keeps earlier messages that are delayed, in flight or retrying."},
     {13, "A receipt whose visibility timeout has passed acknowledges its message until that is delivered again."},
     {13, "If a command fails in a transaction or script with QUEUE.ACK, the message becomes a dead letter."},
+    {13, "A topic that is deleted and created again continues its offsets, so that no message ID is used twice."},
+    {13, "A publisher's ID counts against QUEUE_MEMORY, is freed with its message, and is refused with another KEY."},
 };
 
 static void add_change(struct upgrade_check *k, uint64_t version, const char *text)

@@ -24,11 +24,11 @@ def replace(producer, admin, topic, before, after):
 def check_places(admin, topic, option, sent):
     """Checks pairs of a KEY or ID and the resulting message ID, which are in the order of publishing."""
     partitions = {name: position_of(publish(admin, topic, 'probe', option, name))[0] for name in dict(sent)}
-    ends = {}
+    ends, first = {}, min(position_of(message_id)[1] for _, message_id in sent)
     for name, message_id in sent:
         partition = partitions[name]
-        assert position_of(message_id) == (partition, ends.get(partition, 0)), (name, message_id, sent)
-        ends[partition] = ends.get(partition, 0) + 1
+        assert position_of(message_id) == (partition, ends.get(partition, first)), (name, message_id, sent)
+        ends[partition] = ends.get(partition, first) + 1
 
 
 def check_pipelines(producer, admin):
@@ -77,7 +77,8 @@ def test_every_publish_of_a_pipeline_to_a_recreated_topic_is_answered():
             topic = f'orders-{number}'
             replace(producer, admin, topic, 1, 1)
             producer.send(b''.join(encode('QUEUE.PUBLISH', topic, offset, 'KEY', 'ann') for offset in range(300)))
-            assert [position_of(producer.cmd_reply()) for _ in range(300)] == [(0, offset) for offset in range(300)]
+            places = [position_of(producer.cmd_reply()) for _ in range(300)]
+            assert places == [(0, places[0][1] + number) for number in range(300)]
 
 
 @traits(tier='default')

@@ -45,15 +45,15 @@ def check_timed_pause(client):
 
 
 def check_nx(client):
-    """Follows the manual's recipe for rescheduling."""
     command = ('QUEUE.PUBLISH', 'mail', 'x', 'ID', 'ann-1')
     first = retry(client.cmd, *command, 'NX', 'NONCE', 'mine' * 4, 'DELAY', DAY_MS)
-    assert client.cmd('QUEUE.CANCEL', 'mail', first) == 1
     assert client.cmd(*command) == client.cmd(*command, 'NX', 'NONCE', 'mine' * 4) == first
     expect_error('DUPLICATE', client.cmd, *command, 'NX')
     expect_error('DUPLICATE', client.cmd, *command, 'NX', 'NONCE', 'other' * 4)
-    second = client.cmd('QUEUE.PUBLISH', 'mail', 'x', 'NX', 'ID', 'ann-2', 'DELAY', 1)
-    expect_error('DUPLICATE', client.cmd, 'QUEUE.PUBLISH', 'mail', 'x', 'ID', 'ann-2', 'NX')
+    assert client.cmd('QUEUE.CANCEL', 'mail', first) == 1
+    assert client.cmd(*command, 'NX', 'NONCE', 'mine' * 4) == first
+    second = client.cmd(*command, 'NX', 'DELAY', 1)
+    expect_error('DUPLICATE', client.cmd, *command, 'NX')
     assert [m['id'] for m in consume(client, 'mail', count=5, block=0)] == [second]
 
 

@@ -452,7 +452,7 @@ def test_a_topic_that_was_made_again_is_found():
         def published():
             got = together(one, ('QUEUE.PUBLISH', '{t}t', 'z', 'KEY', 'k'))
             return got if isinstance(got, list) else None
-        assert wait_for('the new topic to be known', published)[0].endswith(':1')
+        assert wait_for('the new topic to be known', published)[0].endswith(':2')
 
 
 def test_a_transaction_waiting_for_a_topic_stores_its_arguments_once():

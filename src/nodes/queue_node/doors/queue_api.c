@@ -18,10 +18,10 @@ static const struct route_table *const ROUTES[] = {&http_queue_routes, &http_que
 static void open_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
-    struct list *lists[] = {&d->put_off,       &d->put_off_fresh,    &d->open_batches, &d->writes_ready,
-                            &d->writes_paused, &d->writes_in_flight, &d->members_all,  &d->joins,
-                            &d->consumes,      &d->topics_all,       &d->multi_reads,  &d->offers_all,
-                            &d->offers_changed};
+    struct list *lists[] = {&d->put_off,      &d->put_off_fresh, &d->open_batches,     &d->id_checks,
+                            &d->writes_ready, &d->writes_paused, &d->writes_in_flight, &d->members_all,
+                            &d->joins,        &d->consumes,      &d->topics_all,       &d->multi_reads,
+                            &d->offers_all,   &d->offers_changed};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }

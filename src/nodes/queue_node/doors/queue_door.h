@@ -34,6 +34,7 @@ struct queue_doors {
     struct list put_off;       /* calls that are run again at a time */
     struct list put_off_fresh; /* calls that wait for a row of their own */
     uint64_t topics_replaced;  /* how often a known name has got another topic's ID */
+    struct list id_checks;     /* id_checks.c: the batches that have not been submitted */
     struct list writes_ready, writes_paused, writes_in_flight, open_batches; /* write_queue.c, as are the next three */
     struct map filling_batches;
     uint64_t writes_resume_ms;

@@ -305,6 +305,8 @@ void write_queue_add(struct call *c, struct queued_write *take_w)
     }
     take_w->queue = q;
     take_w->was_returned = false;
+    take_w->checks = 0;
+    take_w->refusal = (struct buf){0};
     take_w->topic_id = take_w->target.topic->id;
     take_w->target.began_ms = c->began_ms != 0 ? c->began_ms : c->n->now_ms;
     topic_hold(take_w->target.topic);
@@ -313,7 +315,14 @@ void write_queue_add(struct call *c, struct queued_write *take_w)
     c->later = true;
     if (c->transaction != NULL) {
         add_to_batch(c->n, take_w, true);
+    } else if (!settles) {
+        id_check_begin(c->n, take_w);
     }
+}
+
+void write_queue_resume(struct node *n, struct write_queue *q)
+{
+    move_to(&queue_doors(n)->writes_ready, &q->link);
 }
 
 /* Directs a write to the topic that has its topic's name now. A receipt for a partition that it lacks is stale in any
@@ -334,6 +343,7 @@ static void redirect(struct node *n, struct queued_write *w)
     publish_place_unique(it, t->config.partitions, &w->target.partition);
     it->topic = t->id;
     it->partition = w->target.partition;
+    id_check_begin(n, w);
 }
 
 static enum topic_want want_of(const struct queued_write *w)
@@ -348,12 +358,15 @@ static bool has_timed_out(const struct node *n, const struct queued_write *w)
     return busy_waited_ms(n, since_ms) >= n->opt.request_timeout_ms;
 }
 
-/* Fails a waiting write if its topic cannot be had, or its time is up. Returns true if it did. */
+/* Fails a waiting write if a check has refused it, its topic cannot be had, or its time is up. Returns true if it did.
+ */
 static bool give_up(struct node *n, struct queued_write *w)
 {
     const struct topic_ref *t = w->target.topic;
     struct buf error = {0};
-    if (t->state == TOPIC_MISSING && (want_of(w) == WANT_TOPIC || t->asked_create)) {
+    if (w->refusal.len > 0) {
+        error = w->refusal;
+    } else if (t->state == TOPIC_MISSING && (want_of(w) == WANT_TOPIC || t->asked_create)) {
         buf_append_slice(&error, buf_slice(&t->error));
     } else if (n->now_ms == w->target.began_ms || !has_timed_out(n, w)) {
         return false;
@@ -386,6 +399,9 @@ static void take_writes(struct node *n, struct write_queue *q)
     }
     while (!list_empty(&q->order.waiting) && q->order.in_flight < IN_FLIGHT_WRITES_MAX) {
         struct queued_write *w = CONTAINER_OF(q->order.waiting.next, struct queued_write, item.link);
+        if (w->checks > 0) {
+            return;
+        }
         if (give_up(n, w)) {
             continue;
         }
@@ -396,6 +412,7 @@ static void take_writes(struct node *n, struct write_queue *q)
         }
         if (w->topic_id != w->target.topic->id) {
             redirect(n, w);
+            continue;
         }
         bool may_split = q->order.in_flight == 0 || (q->order.is_open && d->n_full_batches < FULL_BATCHES_MAX);
         if (!add_to_batch(n, w, may_split)) {
@@ -407,15 +424,16 @@ static void take_writes(struct node *n, struct write_queue *q)
 
 bool write_queues_are_ready(const struct node *n)
 {
-    return !list_empty(&queue_doors(n)->writes_ready);
+    return !list_empty(&queue_doors(n)->writes_ready) || !list_empty(&queue_doors(n)->id_checks);
 }
 
 void write_queues_flush(struct node *n)
 {
-    while (write_queues_are_ready(n)) {
+    while (!list_empty(&queue_doors(n)->writes_ready)) {
         take_writes(n, CONTAINER_OF(queue_doors(n)->writes_ready.next, struct write_queue, link));
     }
     write_batches_submit(n, NULL);
+    id_checks_submit(n);
 }
 
 void write_queues_timers(struct node *n)
@@ -440,6 +458,7 @@ void write_queues_fini(struct queue_doors *d)
                 free(CONTAINER_OF(link, struct queued_write, item.link));
             }
             list_each_safe (link, &q->order.waiting) {
+                buf_fini(&CONTAINER_OF(link, struct queued_write, item.link)->refusal);
                 free(CONTAINER_OF(link, struct queued_write, item.link));
             }
             free(q);

@@ -26,6 +26,8 @@ struct queued_write {
     uint64_t topic_id;      /* the topic for which target.partition was chosen */
     slice_t consumer_group; /* empty unless the write is a settlement */
     bool was_returned;      /* A Raft group has lacked its topic. */
+    uint32_t checks;        /* the unanswered checks of its ID, until which it must wait */
+    struct buf refusal;     /* the error with which a check has failed, if any */
     union {
         struct publish_item message;
         struct settle_item settlement;
@@ -45,6 +47,15 @@ void write_queues_flush(struct node *n);
 bool write_queues_are_ready(const struct node *n);
 void write_queues_timers(struct node *n);
 void write_queues_fini(struct queue_doors *d);
+
+/* Continues a queue, one of whose writes no longer waits for a check. */
+void write_queue_resume(struct node *n, struct write_queue *q);
+
+/* Begins to check a waiting message's ID in other Raft groups, if that is necessary (id_checks.c). */
+void id_check_begin(struct node *n, struct queued_write *w);
+
+/* Sends the checks that have begun. */
+void id_checks_submit(struct node *n);
 
 /* Sends the reply to a message, and releases its topic. */
 void target_reply(struct node *n, const struct write_target *t, slice_t reply);

@@ -2,6 +2,7 @@
 #include "nodes/queue_node/machine/queue_budget.h"
 
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_publisher_ids.h"
 #include "utils/array.h"
 
 /* A position may always have this many pends of each kind, so that its consumers can drain it. */
@@ -15,15 +16,20 @@ static uint64_t budgeted_bytes(const struct queue_sm *sm, const struct topic_siz
 uint64_t queue_sm_budgeted_bytes(struct queue_sm *sm)
 {
     queue_sm_measure(sm);
-    return budgeted_bytes(sm, &sm->sizes.sum);
+    uint64_t bytes = budgeted_bytes(sm, &sm->sizes.sum);
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        bytes += publisher_ids_bytes(sm, db);
+    }
+    return bytes;
 }
 
 void queue_sm_add_usage(struct queue_sm *sm, struct queue_usage out[DATABASES])
 {
     queue_sm_measure(sm);
-    for (uint32_t db = 0; db < DATABASES && sm->sizes.n > 0; db++) {
-        out[db].memory += budgeted_bytes(sm, &sm->sizes.databases[db]);
-        out[db].newest_memory += sm->sizes.databases[db].budgeted + sm->sizes.databases[db].overhead;
+    for (uint32_t db = 0; db < DATABASES && (sm->sizes.n > 0 || sm->id_sweep.count > 0); db++) {
+        out[db].memory += publisher_ids_bytes(sm, db) + budgeted_bytes(sm, &sm->sizes.databases[db]);
+        out[db].newest_memory +=
+            publisher_ids_bytes(sm, db) + sm->sizes.databases[db].budgeted + sm->sizes.databases[db].overhead;
         out[db].disk += sm->sizes.databases[db].stored;
         out[db].fixed += sm->sizes.databases[db].fixed;
     }
@@ -100,9 +106,9 @@ void queue_op_memory(struct queue_sm *sm, struct reader *r)
 
 bool budget_refuses_message(const struct queue_sm *sm, const struct partition *p, const struct publish_item *it)
 {
-    /* The delays of a stream's messages count nowhere else. */
-    return it->delay_ms > 0 ? part_level(sm, p) >= LEVEL_SCARCE
-                            : part_level(sm, p) >= LEVEL_FULL && !p->topic->config.stream;
+    /* The delays and IDs of a stream's messages count nowhere else. */
+    bool counts = !p->topic->config.stream || (it->dedup.len > 0 && sm->cluster_version >= FEATURE_KEPT_IDS);
+    return it->delay_ms > 0 ? part_level(sm, p) >= LEVEL_SCARCE : part_level(sm, p) >= LEVEL_FULL && counts;
 }
 
 const char *part_refuses_position(const struct queue_sm *sm, const struct partition *p)

@@ -149,7 +149,7 @@ void queue_put_item(struct buf *out, const struct publish_item *it)
     if (m & I_PRIORITY) {
         buf_put_u8(out, it->priority);
     }
-    if (it->flags & MESSAGE_NX) {
+    if (it->flags & (MESSAGE_NX | MESSAGE_NONCE)) {
         buf_put_u64(out, it->nonce);
     }
     if (it->job.len > 0) {
@@ -184,10 +184,10 @@ bool queue_get_item(struct reader *restrict r, struct publish_item *restrict it)
     it->flags = head[12] & (uint8_t)~MESSAGE_JOB;
     /* Most messages have no options, and the constant lets the compiler drop all of their tests. */
     head[13] == 0 ? get_item_options(r, 0, it) : get_item_options(r, head[13], it);
-    it->nonce = it->flags & MESSAGE_NX ? reader_u64(r) : 0;
+    it->nonce = it->flags & (MESSAGE_NX | MESSAGE_NONCE) ? reader_u64(r) : 0;
     it->job = head[12] & MESSAGE_JOB ? get_short(r, 1, UINT16_MAX) : SLICE_NONE;
     it->body = reader_bytes(r);
-    return r->ok && it->priority <= LIMIT_PRIORITY && (it->flags & ~(MESSAGE_FIELDS | MESSAGE_ID | MESSAGE_ID_AUTO_SEQ | MESSAGE_CREATED_TOPIC | MESSAGE_NX)) == 0;
+    return r->ok && it->priority <= LIMIT_PRIORITY;
 }
 
 void queue_put_claim(struct buf *out, const struct queue_claim *c)

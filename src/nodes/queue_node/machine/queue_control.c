@@ -6,6 +6,7 @@
 #include "nodes/queue_node/machine/queue_limits.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_retries.h"
+#include "nodes/queue_node/machine/queue_publisher_ids.h"
 
 enum { MESSAGE_NAME_BYTES = sizeof(uint32_t) + sizeof(uint64_t) };
 
@@ -87,6 +88,7 @@ static bool force_cancel(struct queue_sm *sm, struct partition *p, uint64_t offs
     list_each (it, &p->positions_all) {
         struct pend *r = pend_find(CONTAINER_OF(it, struct position, all), offset);
         if (r != NULL && r->state == PEND_IN_FLIGHT) {
+            publisher_ids_release(sm, p, offset, offset + 1);
             pend_done(sm, r);
             was_in_flight = true;
         }
@@ -96,6 +98,7 @@ static bool force_cancel(struct queue_sm *sm, struct partition *p, uint64_t offs
 
 static void discard(struct queue_sm *sm, struct pend *r)
 {
+    publisher_ids_release(sm, r->pos->part, r->offset, r->offset + 1);
     job_finish(sm, r, JOB_DISCARDED, NULL);
     pend_done(sm, r);
 }

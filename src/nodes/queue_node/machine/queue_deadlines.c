@@ -6,6 +6,8 @@
 #include "nodes/queue_node/machine/queue_jobs.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_limits.h"
+#include "nodes/queue_node/machine/queue_publisher_ids.h"
+#include "utils/compare.h"
 
 #include "utils/array.h"
 
@@ -164,7 +166,7 @@ uint64_t queue_sm_class_due_ms(const struct queue_sm *sm, enum deadline_class wh
     if (!list_empty(&sm->overdue[which])) {
         return due_of(sm->overdue[which].next)->timer.at_ms;
     }
-    return which == DEADLINE_FIXED ? wheel_next_ms(&sm->wheel) : UINT64_MAX;
+    return which == DEADLINE_FIXED ? min_u64(wheel_next_ms(&sm->wheel), publisher_ids_due_ms(sm)) : UINT64_MAX;
 }
 
 uint64_t queue_sm_next_due_ms(const struct queue_sm *sm)

@@ -328,6 +328,7 @@ struct queue_sm {
     uint64_t flushed_serial;   /* streams whose partition has a lower serial are deleted, and wait to be freed */
     struct vec spilled;        /* uint8_t *, owned: bodies that queue_out.appended of the last apply points to */
     struct vec dropped;        /* struct dropped, oldest first */
+    struct row_table publisher_ids[DATABASES], id_sweep; /* queue_publisher_ids.c */
     uint64_t dropped_end;      /* see queue_sm_dropped_end() */
     struct dedup dedup;
     struct { struct map by_name; struct list in_use; uint32_t n; uint64_t bytes; } fences; /* queue_fence.c */

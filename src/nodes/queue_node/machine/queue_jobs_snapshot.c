@@ -4,6 +4,7 @@
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_unique.h"
 #include "utils/compare.h"
+#include "nodes/queue_node/machine/queue_publisher_ids.h"
 
 void jobs_init(struct queue_sm *sm)
 {
@@ -50,6 +51,9 @@ static struct partition *find_partition(const struct queue_sm *sm, uint64_t topi
 bool jobs_load_rows(struct queue_sm *sm, struct reader *r)
 {
     struct row_table_name name = row_block_read_name(r);
+    if (name.kind == ID_TABLE || name.kind == ID_SWEEP_TABLE) {
+        return publisher_ids_load(sm, name, r);
+    }
     if (name.kind == BATCH_TABLE) {
         return row_block_load(&sm->batches, r);
     }

@@ -14,6 +14,7 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_publisher_ids.h"
 #include "utils/version_limits.h"
 
 static struct mark *mark_at(const struct partition *p, size_t i)
@@ -362,7 +363,7 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
     } else {
         queue_emit_woken(sm, p);
     }
-    struct queue_appended m = {p->topic->id, p->number, p->end, id, it->flags & (uint8_t)~(MESSAGE_CREATED_TOPIC | MESSAGE_NX), it->body};
+    struct queue_appended m = {p->topic->id, p->number, p->end, id, it->flags & (uint8_t)~(MESSAGE_CREATED_TOPIC | MESSAGE_NX | MESSAGE_NONCE), it->body};
     if (!p->is_small || !small_append(sm, p, &m)) {
         queue_emit_appended(sm, &m);
     }
@@ -383,7 +384,7 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
     }
 }
 
-/* A producer's id: the topic, then what the client gave. Its value: partition, offset, id, and any nonce (Q9). */
+/* Before FEATURE_KEPT_IDS, a producer's id: the topic, then what the client gave. Its value: partition, offset, id, and any nonce (Q9). */
 static struct idem_key dedup_key(const struct publish_item *it, uint8_t key[8 + LIMIT_IDEM_BYTES])
 {
     le64_put(key, topic_root(it->topic));
@@ -417,7 +418,25 @@ static bool is_duplicate(struct queue_sm *sm, const struct publish_item *it, uin
 bool queue_is_repeat(const struct queue_sm *sm, const struct publish_item *it)
 {
     uint8_t key[8 + LIMIT_IDEM_BYTES];
-    return it->dedup.len > 0 && dedup_find_idem(&sm->dedup, dedup_key(it, key)) != NULL;
+    return it->dedup.len > 0 && (dedup_find_idem(&sm->dedup, dedup_key(it, key)) != NULL ||
+                                 publisher_id_find(sm, topic_live(sm, it->topic), it, &(struct id_lookup){0}, &(uint32_t){0}, &(uint64_t){0}) != PUBLISH_OK);
+}
+
+/* Returns PUBLISH_OK unless the message's ID is in use. An ID from before FEATURE_KEPT_IDS keeps the rules of its time. */
+static enum publish_status admit_id(struct queue_sm *sm, const struct topic *t, const struct publish_item *it, struct id_lookup *lookup, uint64_t *offset,
+                                    struct stream_id *id)
+{
+    bool is_retry = false;
+    if (sm->dedup.n_idems > 0 && is_duplicate(sm, it, offset, id, &is_retry)) {
+        return it->flags & MESSAGE_NX && !is_retry ? PUBLISH_ID_IN_USE : PUBLISH_DUPLICATE;
+    }
+    uint32_t partition = it->partition;
+    enum publish_status status = sm->cluster_version >= FEATURE_KEPT_IDS ? publisher_id_find(sm, t, it, lookup, &partition, offset) : PUBLISH_OK;
+    if (status == PUBLISH_DUPLICATE && partition != it->partition) {
+        *id = (struct stream_id){DUPLICATE_ELSEWHERE_MS, partition};
+    }
+    sm->stats.duplicates += status != PUBLISH_OK;
+    return status;
 }
 
 static void remember(struct queue_sm *sm, const struct topic *t, const struct publish_item *it, uint64_t offset, struct stream_id id)
@@ -456,8 +475,8 @@ bool part_is_full(const struct queue_sm *sm, const struct partition *p, const st
 }
 
 /* `p` is the item's partition, or NULL if there is none. before: how many of the same entry were taken. Each may begin a chunk. */
-static enum publish_status publish_one(struct queue_sm *sm, struct partition *p, const struct publish_item *it, uint32_t before, uint64_t *offset,
-                                       struct stream_id *id)
+static enum publish_status publish_one(struct queue_sm *sm, struct partition *p, const struct publish_item *it, uint32_t before, struct id_lookup *lookup,
+                                       uint64_t *offset, struct stream_id *id)
 {
     if (p == NULL) {
         return PUBLISH_NO_TOPIC;
@@ -466,9 +485,12 @@ static enum publish_status publish_one(struct queue_sm *sm, struct partition *p,
     if (it->priority > 0 && t->config.stream) {
         return PUBLISH_NO_PRIORITIES;
     }
-    bool is_retry = false;
-    if (is_duplicate(sm, it, offset, id, &is_retry)) {
-        return it->flags & MESSAGE_NX && !is_retry ? PUBLISH_ID_IN_USE : PUBLISH_DUPLICATE;
+    if (it->flags & MESSAGE_CHECK) {
+        return publisher_id_check(sm, p, it, lookup);
+    }
+    enum publish_status of_id = it->dedup.len > 0 ? admit_id(sm, t, it, lookup, offset, id) : PUBLISH_OK;
+    if (of_id != PUBLISH_OK) {
+        return of_id;
     }
     if (it->guard.len > 0 && queue_fenced(sm, it, offset)) {
         return PUBLISH_FENCED;
@@ -511,7 +533,9 @@ static enum publish_status publish_one(struct queue_sm *sm, struct partition *p,
     if (it->job.len > 0) {
         job_track(sm, p, it, *offset);
     }
-    if (it->dedup.len > 0) {
+    if (it->dedup.len > 0 && sm->cluster_version >= FEATURE_KEPT_IDS) {
+        publisher_id_add(sm, t, it, lookup, *offset);
+    } else if (it->dedup.len > 0) {
         remember(sm, t, it, *offset, *id);
     }
     return PUBLISH_OK;
@@ -522,6 +546,7 @@ bool queue_parse_item(const struct queue_sm *sm, struct reader *r, struct publis
     return queue_get_item(r, it) && (it->user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS) &&
            (!(it->flags & MESSAGE_CREATED_TOPIC) || sm->cluster_version >= FEATURE_TENANTS) &&
            (!(it->flags & MESSAGE_NX) || sm->cluster_version >= FEATURE_PUBLISH_NX) &&
+           (!(it->flags & (MESSAGE_NONCE | MESSAGE_CHECK)) || (sm->cluster_version >= FEATURE_KEPT_IDS && it->dedup.len > 0)) &&
            (it->priority == 0 || sm->cluster_version >= FEATURE_SHARED_GROUPS) &&
            (it->job.len == 0 || (sm->cluster_version >= FEATURE_OUTCOMES && job_options_get(it->job, &(struct job_options){0})));
 }
@@ -541,6 +566,8 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
     buf_put_u32(out, n);
     uint32_t taken = 0;
     struct partition *p = NULL;
+    struct id_lookup lookup = {0};
+    publisher_ids_sweep(sm);
     for (uint32_t i = 0; i < n; i++) {
         struct publish_row row = {0};
         queue_get_item(&whole, &it);
@@ -548,7 +575,7 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
             struct topic *t = topic_live(sm, it.topic);
             p = t != NULL ? topic_part(t, it.partition) : NULL;
         }
-        row.status = (uint8_t)publish_one(sm, p, &it, taken, &row.offset, &row.id);
+        row.status = (uint8_t)publish_one(sm, p, &it, taken, &lookup, &row.offset, &row.id);
         taken += row.status == PUBLISH_OK;
         if (it.guard.len > 0 && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE || row.status == PUBLISH_MERGED) && queue_fence_is_unconfirmed(sm, &it)) {
             row.status |= PUBLISH_UNCONFIRMED;

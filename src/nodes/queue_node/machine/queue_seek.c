@@ -8,6 +8,7 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_retries.h"
 #include "nodes/queue_node/machine/queue_stored.h"
+#include "nodes/queue_node/machine/queue_publisher_ids.h"
 #include "utils/compare.h"
 
 /* Which unfinished messages before the new place a seek skips. */
@@ -120,6 +121,11 @@ static void move_position(struct queue_sm *sm, struct position *pos, const struc
             position_adopt(sm, pos, 0);
         }
         pos->reached = 2 + min_u64(place, p->end); /* Repeating the seek thus skips nothing. */
+    }
+    if (!is_stream && o->to == SEEK_END) {
+        publisher_ids_release_all(sm, p, pos);
+    } else if (!is_stream && skipping != SKIPS_NONE) {
+        publisher_ids_release(sm, p, pos->next, min_u64(place, p->end));
     }
     move_cursors(sm, pos, place, skipping);
     sm->departure = JOB_SKIPPED;

@@ -8,6 +8,7 @@
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_fence.h"
+#include "nodes/queue_node/machine/queue_publisher_ids.h"
 
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -92,6 +93,7 @@ struct queue_sm *queue_sm_new(const struct queue_sm_options *o)
     queue_sizes_init(sm);
     queue_fences_init(sm);
     jobs_init(sm);
+    publisher_ids_init(sm);
     wheel_init(&sm->wheel, 0);
     list_init(&sm->overdue[DEADLINE_FIXED]);
     list_init(&sm->overdue[DEADLINE_RENEWABLE]);
@@ -118,6 +120,7 @@ void queue_sm_free(struct queue_sm *sm)
     vec_fini(&sm->dropped);
     small_free_spilled(sm);
     queue_fences_fini(sm);
+    publisher_ids_fini(sm);
     dedup_fini(&sm->dedup);
     while (sm->slabs != NULL) {
         struct pend_slab *next = sm->slabs->next;
@@ -209,6 +212,7 @@ static void op_tick(struct queue_sm *sm, struct reader *r)
     if (sm->cluster_version > CLUSTER_VERSION_FIRST) {
         queue_end_due(sm, horizon_ms, LIMIT_DUE_PER_ENTRY);
         streams_free_flushed(sm);
+        publisher_ids_sweep(sm);
     }
     queue_reply(sm, QUEUE_DONE);
 }

@@ -88,6 +88,9 @@ enum message_flags {
     MESSAGE_CREATED_TOPIC = 8, /* PUBLISH: its command has created the topic. It needs FEATURE_TENANTS, and is not stored. */
     MESSAGE_NX = 16,       /* PUBLISH: a duplicate is refused. It needs FEATURE_PUBLISH_NX, and is not stored. */
     MESSAGE_JOB = 32,      /* PUBLISH: publish_item.job follows. The encoder sets it, and the decoder clears it. */
+    /* The next two need FEATURE_KEPT_IDS, and are not stored. */
+    MESSAGE_NONCE = 64,    /* PUBLISH: it has a nonce, even without MESSAGE_NX */
+    MESSAGE_CHECK = 128,   /* PUBLISH: nothing is stored, and only the ID is checked (publisher_id_check) */
 };
 
 /* One message of a PUBLISH. `body` is everything that consumers see and the state machine does not look at: the door encodes key,
@@ -100,9 +103,9 @@ struct publish_item {
     uint64_t delay_ms;     /* 0: at once */
     uint32_t key_hash;     /* of its key; 0: no key. Only ORDERED looks at it */
     struct stream_id id;
-    slice_t dedup;         /* producer's id for this message, empty: none. The window is per group, by count and log time */
+    slice_t dedup;         /* producer's id for this message, empty: none. The window is per group */
     uint64_t user;         /* who gave that id (idem_user), or 0; not before FEATURE_SCOPED_IDS */
-    uint64_t nonce;        /* With MESSAGE_NX, a duplicate that has the first one's nonce is a retry. 0 stands for none. */
+    uint64_t nonce;        /* A duplicate that has the first one's nonce is a retry. 0 stands for none. */
     uint64_t trim_maxlen;  /* XADD MAXLEN: UINT64_MAX: none */
     slice_t guard;         /* FENCE: the resource of `token`, empty: none */
     uint64_t token;        /* refused when a newer one of `guard` is remembered for this topic in this group, or was granted there */
@@ -110,10 +113,15 @@ struct publish_item {
     slice_t body;
 };
 
+/* Returns true for an ID of the form ~CALL~WRITER, which replaces the IDs of that writer's earlier calls (queue_publisher_ids.c). */
+bool is_writer_id(slice_t id);
+
 enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */, PUBLISH_TOO_LARGE, PUBLISH_NO_PRIORITIES /* it is a stream */,
                       PUBLISH_NO_MEMORY, PUBLISH_NO_DISK, PUBLISH_NO_CHUNKS, PUBLISH_ID_IN_USE /* a duplicate with MESSAGE_NX */,
                       PUBLISH_MERGED /* a waiting message has its unique key */, PUBLISH_NO_BATCH, PUBLISH_BATCH_EXISTS, PUBLISH_IS_SPREAD /* and has a batch */,
-                      PUBLISH_HOLDS_KEY /* it has AFTER and an ORDERED key */, PUBLISH_NO_JOBS /* it has job options, and is a stream */ };
+                      PUBLISH_HOLDS_KEY /* it has AFTER and an ORDERED key */, PUBLISH_NO_JOBS /* it has job options, and is a stream */,
+                      PUBLISH_OTHER_KEY /* its ID is in use with another key */, PUBLISH_CHECKED, PUBLISH_CONTESTED /* these answer MESSAGE_CHECK */ };
+#define QUEUE_OTHER_KEY "-DUPLICATE this ID was used with another KEY a short time ago: nothing was stored, choose a new ID\r\n"
 #define QUEUE_NO_MEMORY "-OOM the topics have filled QUEUE_MEMORY: nothing was published, consume or cancel messages, or raise it\r\n"
 
 #define QUEUE_NO_PRIORITIES "-WRONGTYPE a stream has no priorities: nothing was done, leave out PRIORITY or use a topic\r\n"
@@ -364,6 +372,7 @@ bool queue_is_fenced(const struct queue_sm *sm, const struct publish_item *it, u
 struct topic;
 const struct topic *queue_topic_named(const struct queue_sm *sm, slice_t name);
 uint64_t queue_topic_id(const struct topic *t);
+uint64_t topic_first_offset(const struct topic *t);                      /* where its partitions began, unless it is a stream */
 uint32_t queue_topic_partitions(const struct topic *t);                  /* everywhere */
 uint32_t queue_topic_part_here(const struct topic *t, uint64_t any);     /* the number of one that is here: of each in turn when `any` counts */
 void queue_sm_apply_txn(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct queue_out *out, struct buf *replies);

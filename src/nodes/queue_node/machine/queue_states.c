@@ -102,7 +102,7 @@ static struct state_row with_outcome(const struct state_query *q, const struct p
 
 struct state_row queue_state_of(const struct state_query *q, const struct partition *p, uint64_t offset)
 {
-    if (p == NULL || offset < p->topic->first_offset || offset >= p->end) {
+    if (p == NULL || offset < topic_first_offset(p->topic) || offset >= p->end) {
         return (struct state_row){.offset = offset, .state = JOB_UNKNOWN};
     }
     const struct position *pos = q->group.len > 0 ? position_find(q->sm, p, q->group) : NULL;

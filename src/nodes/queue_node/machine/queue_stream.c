@@ -7,6 +7,7 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_stored.h"
+#include "nodes/queue_node/machine/queue_publisher_ids.h"
 
 uint64_t part_offset_after(const struct partition *p, struct stream_id id)
 {
@@ -187,6 +188,7 @@ void queue_op_purge(struct queue_sm *sm, struct reader *r)
     uint64_t deleted = part_depth(p) + part_held(p), expired = p->expired;
     sm->departure = JOB_PURGED;
     part_note_departure(sm, p, p->start, p->end);
+    publisher_ids_release_all(sm, p, NULL);
     delays_begin_bulk(p);
     delayed_each(d, p, 0) {
         delayed_remove(sm, d);
@@ -223,6 +225,9 @@ static bool erase_pends(struct queue_sm *sm, struct partition *p, uint64_t offse
 
 bool part_erase(struct queue_sm *sm, struct partition *p, uint64_t offset, bool trims)
 {
+    if (!trims && offset < p->end && !queue_sm_deleted(sm, p->topic->id, p->number, offset)) {
+        publisher_ids_release(sm, p, offset, offset + 1);
+    }
     bool was = !p->topic->config.stream && erase_pends(sm, p, offset);
     if (offset < p->floor || offset >= p->end || part_erased(p, offset)) {
         return was;

@@ -161,6 +161,11 @@ static bool dropped_lately(const struct queue_sm *sm, uint64_t topic)
     return false;
 }
 
+uint64_t topic_first_offset(const struct topic *t)
+{
+    return max_u64(t->first_offset, topic_root(t->id) >= LATER_TOPICS && !topic_is_keyed(t) ? topic_root(t->id) : 0);
+}
+
 static void topic_configure(struct queue_sm *sm, struct topic *t, const struct queue_open *o, bool is_new)
 {
     uint8_t ordered = is_new ? o->config.ordered : t->config.ordered;
@@ -179,7 +184,7 @@ static void topic_configure(struct queue_sm *sm, struct topic *t, const struct q
         uint32_t number = le32_get(o->parts.ptr + (size_t)i * 4);
         if (topic_part(t, number) == NULL) {
             struct partition *p = topic_add_part(sm, t, number);
-            p->start = p->floor = p->end = max_u64(t->first_offset, topic_root(t->id) >= LATER_TOPICS ? topic_root(t->id) : 0);
+            p->start = p->floor = p->end = topic_first_offset(t);
         }
     }
     for (uint32_t i = 0; i < t->n_parts; i++) {

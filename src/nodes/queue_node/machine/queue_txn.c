@@ -135,7 +135,8 @@ static void balance_publish(const struct queue_sm *sm, struct reader r, struct b
         if (t != NULL) {
             b->messages[t->database]--;
             b->ordered[t->database] -= t->config.ordered;
-            b->growing |= (uint32_t)(it.delay_ms > 0 || it.priority > 0) << t->database;
+            bool keeps_id = it.dedup.len > 0 && sm->cluster_version >= FEATURE_KEPT_IDS;
+            b->growing |= (uint32_t)(keeps_id || it.delay_ms > 0 || it.priority > 0) << t->database;
         }
     }
 }

@@ -53,7 +53,7 @@ struct publish_row {
 #define PUBLISH_ROW(F, p) F(u8, p->status) F(u64, p->offset) ID_FIELDS(F, p->id)
 ROW_CODEC(publish_row_put, publish_row_get, publish_row, PUBLISH_ROW)
 
-/* A repeated ID may come with another KEY. If the first message is then in another partition, the row's `id` has this
+/* If the first message with a repeated ID is in another partition, the row's `id` has this
  * time, and that partition as its sequence number. Only a stream, which has one partition, can have such an ID. */
 #define DUPLICATE_ELSEWHERE_MS UINT64_MAX
 

@@ -99,6 +99,8 @@ static bool parse_publish_option(const struct parser *p, uint32_t *i, slice_t va
         return value.len == 0 || parser_name(p, value, "KEY", LIMIT_KEY_BYTES);
     }
     if (slice_ieq(word, "ID") || slice_ieq(word, "IDEM")) {
+        /* An IDEM before the ID names the call. Older cluster versions ignore it. */
+        o->call = p->version >= FEATURE_KEPT_IDS ? o->id : SLICE_NONE;
         o->id = value;
         return parser_name(p, value, "ID", LIMIT_IDEM_BYTES);
     }
@@ -139,7 +141,7 @@ static bool parse_publish_option(const struct parser *p, uint32_t *i, slice_t va
 
 bool queue_parse_publish(const struct parser *p, uint32_t from, struct publish_options *o)
 {
-    o->key = o->id = o->nonce = o->unique = o->guard = SLICE_NONE;
+    o->key = o->id = o->call = o->nonce = o->unique = o->guard = SLICE_NONE;
     o->has_key = o->nx = o->has_job = false;
     o->delay_ms = o->priority = o->token = 0;
     o->n_headers = 0;
@@ -162,11 +164,14 @@ bool queue_parse_publish(const struct parser *p, uint32_t from, struct publish_o
 struct publish_item publish_item_of(slice_t payload, const struct publish_options *o, uint64_t wall_ms,
                                     struct buf *body)
 {
+    slice_t nonce = o->nonce.len > 0 ? o->nonce : o->call;
     struct publish_item item = {.delay_ms = o->delay_ms,
                                 .priority = (uint8_t)o->priority,
-                                .flags = o->nx ? MESSAGE_NX : 0,
+                                .flags = o->nx           ? MESSAGE_NX
+                                         : nonce.len > 0 ? MESSAGE_NONCE
+                                                         : 0,
                                 .dedup = o->id,
-                                .nonce = o->nonce.len > 0 ? hash_bytes(0, o->nonce) | 1U : 0,
+                                .nonce = nonce.len > 0 ? hash_bytes(0, nonce) | 1U : 0,
                                 .trim_maxlen = UINT64_MAX,
                                 .guard = o->guard,
                                 .token = o->token};

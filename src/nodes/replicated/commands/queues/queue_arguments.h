@@ -20,7 +20,7 @@ bool queue_parse_group(const struct parser *p, uint32_t at, slice_t *group);
 enum { NONCE_BYTES_MIN = 16 };
 
 struct publish_options {
-    slice_t key, id, nonce, unique;
+    slice_t key, id, call, nonce, unique;
     bool has_key, nx;
     slice_t guard; /* the resource of FENCE, or empty */
     uint64_t delay_ms, priority, token;

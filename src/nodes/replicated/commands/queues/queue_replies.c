@@ -4,6 +4,7 @@
 #include "communication/resp.h"
 #include "nodes/queue_node/machine/queue_batches.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/database.h"
 #include "utils/limits.h"
 #include "utils/number.h"
@@ -104,7 +105,13 @@ void put_publish_refusal(struct buf *b, uint32_t cluster_version, enum publish_s
                    "delete some and retry");
         break;
     case PUBLISH_NO_MEMORY:
-        buf_append_str(b, QUEUE_NO_MEMORY);
+        if (it->dedup.len > 0 && !is_writer_id(it->dedup) && cluster_version >= FEATURE_KEPT_IDS) {
+            resp_error(b, "OOM",
+                       "the topics have filled QUEUE_MEMORY: nothing was published, consume or cancel messages, wait "
+                       "for recent IDs to expire, or raise it");
+        } else {
+            buf_append_str(b, QUEUE_NO_MEMORY);
+        }
         budget_name_database(b, cluster_version, topic);
         break;
     case PUBLISH_NO_DISK:
@@ -132,6 +139,9 @@ void put_publish_refusal(struct buf *b, uint32_t cluster_version, enum publish_s
     case PUBLISH_HOLDS_KEY:
     case PUBLISH_NO_JOBS:
         buf_append_str(b, job_refusal(st));
+        break;
+    case PUBLISH_OTHER_KEY:
+        buf_append_str(b, QUEUE_OTHER_KEY);
         break;
     case PUBLISH_FENCED:
         resp_error(b, "FENCED", "token %llu of '%.*s' is old, %llu was seen: the lock was lost, stop",
