@@ -95,7 +95,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"key", 'k', OPT_TEXT, AT(key), 0, 0, "KEY", "key of every message; messages of one key go to one partition"},
     {"key-sep", 0, OPT_TEXT, AT(key_sep), 0, 0, "TEXT", "each line is KEY, this text, PAYLOAD"},
     {"id", 0, OPT_TEXT, AT(id), 0, 0, "ID", "the message's deduplication ID: a repeat with the same ID is stored once"},
-    {"id-prefix", 0, OPT_TEXT, AT(id_prefix), 0, 0, "TEXT", "give line n the ID TEXTn, so that a rerun within 2 minutes and 100,000 IDs creates no duplicates"},
+    {"id-prefix", 0, OPT_TEXT, AT(id_prefix), 0, 0, "TEXT", "give line n the ID TEXTn, so that a rerun within 2 minutes creates no duplicates"},
     {"delay", 0, OPT_DURATION, AT(delay_ms), 0, INT64_MAX, "TIME", "deliver no earlier than this, which is at most 366d"},
     {"outcome", 0, OPT_DURATION, AT(outcome_ms), 1, UINT64_C(1) * LIMIT_OUTCOME_DAYS * 86400000, "TIME", "keep the message's outcome and result for this long after its end (with --wait: 1h)"},
     {"unique", 0, OPT_TEXT, AT(unique), 0, 0, "KEY", "store nothing while a message with this unique key waits for its first delivery"},

@@ -2,7 +2,7 @@
  *
  * A line is text: its end, be it that of Windows, a byte-order mark and UTF-16 are the file's business and not the message's.
  * What has arrived by now is one batch, sent in one piece: a slow pipe is published line by line, a file in batches of BATCH_LINES. Every
- * message has an id (--id-prefix or a random one, and the number of its line), so that a batch whose answers were lost is sent again to the next
+ * message has an id (--id-prefix and the number of its line, or the batch's own and its place there), so that a batch whose answers were lost is sent again to the next
  * node and nothing is in the topic twice. Within a batch a refused line is tried again after the others.
  * I1: a line is done when its answer was read; nothing is read beyond a line that was refused for good. */
 #include "cli/cli.h"
@@ -33,7 +33,7 @@ struct line {
 struct publisher {
     struct cli *c;
     struct resp_client client;
-    char id_prefix[256], nonce[17];
+    char call[17], writer[17]; /* the parts of the batch's ID (docs/internals/queue.md, "Deduplication") */
     slice_t key_sep;
     struct text_input text;
     struct buf in;             /* what was read; the batch's lines point into it */
@@ -77,17 +77,22 @@ static bool put_line(struct publisher *p, const struct line *l, struct buf *out)
         key = slice_of(payload.ptr, (size_t)(at - payload.ptr));
         payload = slice_of(at + p->key_sep.len, payload.len - key.len - p->key_sep.len);
     }
-    snprintf(id, sizeof id, "%s%" PRIu64, p->id_prefix, l->number);
+    if (o->id_prefix != NULL) {
+        snprintf(id, sizeof id, "%s%" PRIu64, o->id_prefix, l->number);
+    } else {
+        snprintf(id, sizeof id, "~%s~%s/%td", p->call, p->writer, l - p->lines);
+    }
     struct words w = WORDS("QUEUE.PUBLISH", p->c->argv[0]);
     words_bytes(&w, payload);
     if (key.ptr != NULL) {
         words_add(&w, "KEY");
         words_bytes(&w, key);
     }
+    words_text_option(&w, "IDEM", o->id != NULL || o->id_prefix != NULL ? p->call : NULL);
     words_text_option(&w, "ID", p->single && o->id != NULL ? o->id : id);
     if (o->nx) {
         words_add(&w, "NX");
-        words_text_option(&w, "NONCE", p->nonce);
+        words_text_option(&w, "NONCE", p->call);
     }
     if (o->delay_ms != CLI_UNSET) {
         words_add(&w, "DELAY");
@@ -210,9 +215,12 @@ static void publish_batch(struct publisher *p)
     }
     deadline = now_ms() + wait_ms;
     buf_clear(&p->error);
+    random_id(p->call);
+    bool was_resent = false;
     do {
         before = left;
         left = send_rest(p, deadline, &status);
+        was_resent |= left > 0;
         unreachable = status == CALL_UNREACHABLE && left == before ? unreachable + 1 : 0;
         if (left < before) {
             deadline = now_ms() + wait_ms;
@@ -226,11 +234,14 @@ static void publish_batch(struct publisher *p)
     if (left > 0 && p->code == CLI_OK) {
         p->code = p->error.len > 0 ? cli_refused(p->c, buf_slice(&p->error)) : cli_no_answer(p->c, &p->client, status, wait_ms);
     }
-    bool forgotten = p->published > LIMIT_IDEM_ENTRIES || now_ms() - p->first_sent_ms > LIMIT_IDEM_MS;
+    if (was_resent) {
+        random_id(p->writer); /* An attempt may still arrive, so the next batch must not replace this one's IDs. */
+    }
+    bool forgotten = now_ms() - p->first_sent_ms > LIMIT_IDEM_MS;
     if (forgotten && p->c->opt.id_prefix != NULL && !p->warned_ids) { /* Even --quiet shows this, because the option has failed its purpose. */
         p->warned_ids = true;
         fprintf(p->c->err, "synaxis: queue publish: --id-prefix cannot cover the whole input, so a rerun may publish duplicates\n"
-                           "  A Raft group remembers at most %d IDs, for %d minutes.\n", LIMIT_IDEM_ENTRIES, LIMIT_IDEM_MS / 60000);
+                           "  An ID is remembered for %d minutes.\n", LIMIT_IDEM_MS / 60000);
     }
 }
 
@@ -363,16 +374,13 @@ int cmd_queue_publish(struct cli *c)
     if (p == NULL) {
         return code != CLI_OK ? code : CLI_FAILED;
     }
-    char random[17];
-    random_id(random);
-    random_id(p->nonce);
+    random_id(p->writer);
     p->c = c;
     p->single = c->argc == 2;
     p->bar = !c->opt.quiet && c->err == stderr && isatty(STDERR_FILENO);
     p->begun_ms = now_ms();
     p->bar_ms = p->begun_ms + FIRST_BAR_MS;
     p->key_sep = c->opt.key_sep != NULL ? slice_str(c->opt.key_sep) : SLICE_NONE;
-    snprintf(p->id_prefix, sizeof p->id_prefix, "%s%s", c->opt.id_prefix != NULL ? c->opt.id_prefix : random, c->opt.id_prefix != NULL ? "" : "-");
     buf_init(&p->in);
     buf_init(&p->error);
     p->code = cli_client(c, &p->client);

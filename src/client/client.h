@@ -62,6 +62,7 @@ struct connection {
     struct route route; /* that of the latest command with arguments, which a MULTI therefore follows */
     bool is_unused;     /* It has sent nothing since it was taken from the pool. */
     char writer[17];    /* the name under which it numbers its writes of keys (guarded_write.c) */
+    char publisher[17]; /* its name in the IDs of its publishes (publish.c), or empty */
     uint64_t writes;    /* the number of the latest */
 };
 

@@ -5,12 +5,14 @@
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 enum {
     PRIORITY_MAX = 3,
     HEADERS_MAX = 1 << 16,
     BATCH_ID_BYTES_MAX = 100, /* leaves room for the indexes of a part and of a message */
+    CALL_ID_BYTES = 35,
     PART_PAYLOADS_MAX = 1000,
     PART_BYTES_MAX = 512 * 1024,
 };
@@ -38,16 +40,31 @@ enum synaxis_status publish_check(slice_t payload, const struct synaxis_publish_
     return o->id != NULL && o->id[0] == '\0' ? client_fail(SYNAXIS_INVALID, "the message's ID is empty") : SYNAXIS_OK;
 }
 
-/* Sends the `argc` arguments in `head`, followed by the ID and the other options. `nonce` is the same for all attempts
- * of one call, so that NX does not refuse a retry. */
+/* Writes the ID of a new command, which makes the server forget that of the connection's previous one. */
+static void begin_call(struct connection *c, char call[CALL_ID_BYTES])
+{
+    char random[17];
+    random_id(random);
+    if (c->publisher[0] == '\0') {
+        random_id(c->publisher);
+    }
+    snprintf(call, CALL_ID_BYTES, "~%s~%s", random, c->publisher);
+}
+
+/* Sends the `argc` arguments in `head`, followed by the options. `call` is the same for all attempts of a command, and
+ * `id` is the caller's ID, or empty. */
 static enum synaxis_status send_with_options(struct connection *c, uint64_t limit_ms, const slice_t *head,
-                                             uint32_t argc, slice_t id, const char *nonce,
+                                             uint32_t argc, slice_t id, const char *call,
                                              const struct synaxis_publish_options *o, slice_t *reply)
 {
-    struct words w = {.v = {SLICE_LIT("ID"), id}, .n = 2};
+    struct words w = WORDS("IDEM", call);
+    if (id.len > 0) {
+        words_add(&w, "ID");
+        words_bytes(&w, id);
+    }
     if (o->nx) {
         words_add(&w, "NX");
-        words_text_option(&w, "NONCE", nonce);
+        words_text_option(&w, "NONCE", call);
     }
     words_text_option(&w, "KEY", o->key);
     words_option(&w, "PRIORITY", o->priority);
@@ -65,6 +82,9 @@ static enum synaxis_status send_with_options(struct connection *c, uint64_t limi
         argv[argc++] = slice_str(o->headers[i].value);
     }
     status = connection_request(c, REQUEST_IDEMPOTENT, limit_ms, argv, argc, reply);
+    if (status != SYNAXIS_OK || c->resp.maybe_executed) {
+        c->publisher[0] = '\0'; /* An attempt may still arrive, so its ID must stay. */
+    }
     free(argv);
     return status;
 }
@@ -85,11 +105,11 @@ enum synaxis_status synaxis_queue_publish_id(struct synaxis *client, const char 
     if (c == NULL) {
         return client_out_of_memory();
     }
-    char random[17];
-    random_id(random);
+    char call[CALL_ID_BYTES];
+    begin_call(c, call);
     slice_t head[] = {SLICE_LIT("QUEUE.PUBLISH"), slice_str(topic), slice_of(payload, len)}, reply;
-    status =
-        send_with_options(c, client->timeout_ms, head, 3, slice_str(o->id != NULL ? o->id : random), random, o, &reply);
+    status = send_with_options(c, client->timeout_ms, head, 3, o->id != NULL ? slice_str(o->id) : SLICE_NONE, call, o,
+                               &reply);
     if (status == SYNAXIS_OK && id != NULL) {
         struct resp_value v = resp_first_value(reply);
         if (v.type == RT_BULK) {
@@ -113,7 +133,7 @@ enum synaxis_status synaxis_queue_publish(struct synaxis *client, const char *to
 struct batch {
     struct connection *connection;
     const struct synaxis_publish_options *options;
-    const char *topic, *id, *nonce, *const *payloads;
+    const char *topic, *const *payloads;
     const size_t *lens;
     size_t count, done;
     struct buf ids; /* the result so far, as a reply */
@@ -146,7 +166,10 @@ static enum synaxis_status read_results(struct batch *b, slice_t reply, uint32_t
     if (status == SYNAXIS_OK) {
         buf_append_slice(&b->ids, results);
         b->done += count;
-    } else if (client_failed_with("NOQUORUM")) {
+        return status;
+    }
+    b->connection->publisher[0] = '\0'; /* A message whose result is UNCERTAIN may still arrive. */
+    if (client_failed_with("NOQUORUM")) {
         resp_client_leave(&b->connection->resp);
     }
     return status;
@@ -168,11 +191,15 @@ static enum synaxis_status publish_part(struct batch *b)
     words_number(&w, n);
     memcpy(head, w.v, 3 * sizeof *head);
     struct buf id = {0};
-    buf_printf(&id, "%s/%zu", b->id, b->done);
+    if (b->options->id != NULL) {
+        buf_printf(&id, "%s/%zu", b->options->id, b->done);
+    }
+    char call[CALL_ID_BYTES];
+    begin_call(b->connection, call);
     uint64_t deadline_ms = now_ms() + b->connection->client->timeout_ms;
     enum synaxis_status status;
     do {
-        status = send_with_options(b->connection, time_until(deadline_ms), head, 3 + n, buf_slice(&id), b->nonce,
+        status = send_with_options(b->connection, time_until(deadline_ms), head, 3 + n, buf_slice(&id), call,
                                    b->options, &reply);
         status = status == SYNAXIS_OK ? read_results(b, reply, n) : status;
     } while (status == SYNAXIS_UNAVAILABLE && pause_before_retry(deadline_ms));
@@ -210,10 +237,6 @@ enum synaxis_status synaxis_queue_publish_batch(struct synaxis *client, const ch
     if (b.connection == NULL) {
         return client_out_of_memory();
     }
-    char random[17];
-    random_id(random);
-    b.nonce = random;
-    b.id = o->id != NULL ? o->id : random;
     resp_array(&b.ids, (uint32_t)count);
     while (status == SYNAXIS_OK && b.done < count) {
         status = publish_part(&b);

@@ -293,7 +293,7 @@ struct synaxis_header {
 
 struct synaxis_publish_options {
     const char *key;   /* Messages with the same key go to one partition. */
-    const char *id;    /* A publish with the same ID within two minutes adds nothing; default: a random ID. */
+    const char *id;    /* A publish with the same ID within two minutes adds nothing, unless the message was removed. */
     uint32_t priority; /* 0 to 3; higher priorities are delivered first. */
     uint64_t delay_ms; /* The message is not delivered before this time has passed. */
     const struct synaxis_header *headers;

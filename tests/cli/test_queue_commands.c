@@ -251,7 +251,9 @@ static void an_argument_is_one_message(void **state)
     struct fake_output o = ask(b, "queue publish t hello --key alice --header kind=greeting --delay 2s --id 7");
     assert_int_equal(o.code, CLI_OK);
     assert_string_equal(o.out, "t:0:0\n");
-    assert_string_equal(b->last, "QUEUE.PUBLISH t hello KEY alice ID 7 DELAY 2000 HEADER kind greeting");
+    static const char head[] = "QUEUE.PUBLISH t hello KEY alice IDEM ";
+    assert_memory_equal(b->last, head, strlen(head));
+    assert_string_equal(strchr(b->last + strlen(head), ' '), " ID 7 DELAY 2000 HEADER kind greeting");
     fake_output_free(&o);
     free(b);
 }

@@ -6,7 +6,7 @@ import { fenceOption, type Lock } from './lock';
 import {
   type Argument, asList, asText, checked, type Command, encode, field, option, randomId, type Reply, type Value,
 } from './protocol';
-import { exchange, type Link, request } from './request';
+import { exchange, type Link, onlyReply } from './request';
 import { DAY } from './time';
 
 export const PRIORITY_MAX = 3;
@@ -16,12 +16,15 @@ const BATCH_PAYLOADS_MAX = 1000;
 const BATCH_ID_BYTES_MAX = 100;
 const BATCH_BYTES_MAX = 512 << 10;
 
+/** The names of the writers that have no command under way (docs/internals/queue.md, "Deduplication"). */
+const idleWriters: string[] = [];
+
 export interface PublishOptions extends Abortable {
   /** Messages with the same key go to one partition. */
   key?: string;
-  /** A call with the same ID within two minutes adds nothing. Choose one to repeat it after UnknownOutcomeError. */
+  /** A call with the same ID within two minutes adds nothing, unless the message was removed, as by cancel(). */
   id?: string;
-  /** If another call has used `id`, even for a message that was cancelled, this one fails with the code DUPLICATE. */
+  /** If another call has used `id`, this one fails with the code DUPLICATE. */
   nx?: boolean;
   /** From 0, the default, to 3. Higher priorities are delivered first. */
   priority?: number;
@@ -61,11 +64,11 @@ function idOf(reply: Reply, { unique, nx }: PublishOptions): string {
 }
 
 /** Returns the ID, and the arguments for the other options. */
-function parseOptions(options: PublishOptions): { id: string; rest: Command } {
+function parseOptions(options: PublishOptions): { id: string | undefined; rest: Command } {
   checkOptions(options, 'key', 'id', 'nx', 'priority', 'delay', 'headers', 'fence', 'outcome', 'group', 'unique',
     'batch', 'after');
   if (options.nx && !(options.id ?? options.unique)) throw new TypeError('nx needs id or unique');
-  const { id = randomId(), priority = 0, delay = 0, headers = {} } = options;
+  const { id, priority = 0, delay = 0, headers = {} } = options;
   const rest = [
     ...(options.nx && options.id ? ['NX', 'NONCE', randomId()] : []), // The nonce identifies this call's own retries.
     ...option('KEY', options.key),
@@ -75,15 +78,33 @@ function parseOptions(options: PublishOptions): { id: string; rest: Command } {
     ...fenceOption(options.fence),
     ...outcomeArguments(options),
   ];
-  return { id: nonEmpty('id', id), rest };
+  return { id: id === undefined ? id : nonEmpty('id', id), rest };
 }
+
+/** Sends a publish with an IDEM id, which makes the server forget that of the writer's previous command. */
+async function sendOnce<T>(
+  cluster: Cluster, head: Command, rest: Command, { signal }: Abortable,
+  send: (link: Link, command: Argument[]) => Promise<T>,
+): Promise<T> {
+  const writer = idleWriters.pop() ?? randomId();
+  const command = [...head, 'IDEM', `~${randomId()}~${writer}`, ...rest].map(encode);
+  let attempts = 0;
+  const result = await exchange(cluster, 'idempotent', command, { signal }, (link) => {
+    attempts++;
+    return send(link, command);
+  });
+  if (attempts === 1) idleWriters.push(writer); // Otherwise an abandoned attempt may still arrive.
+  return result;
+}
+
+const sendOne = (link: Link, command: Argument[]): Promise<Reply> => link.send([command]).then(onlyReply);
 
 export async function publish(
   cluster: Cluster, topic: string, payload: Value, options: PublishOptions,
 ): Promise<string> {
   const { id, rest } = parseOptions(options);
-  const command = ['QUEUE.PUBLISH', topic, payload, 'ID', id, ...rest];
-  return idOf(await request(cluster, 'idempotent', command, { signal: options.signal }), options);
+  const head = ['QUEUE.PUBLISH', topic, payload];
+  return idOf(await sendOnce(cluster, head, [...option('ID', id), ...rest], options, sendOne), options);
 }
 
 /** Returns a publish for a transaction. It needs no ID of its own, because a receipt keeps it from being repeated. */
@@ -108,8 +129,8 @@ function* split(payloads: Argument[]): Generator<Argument[]> {
   if (part.length > 0) yield part;
 }
 
-async function sendPart(link: Link, command: Command): Promise<string[]> {
-  const results = asList(checked((await link.send([command.map(encode)]))[0]));
+async function sendPart(link: Link, command: Argument[]): Promise<string[]> {
+  const results = asList(checked((await link.send([command]))[0]));
   const errors = results.filter((result) => result instanceof SynaxisError);
   const failure = errors.find((error) => !isTransient(error)) ?? errors[0];
   if (!failure) return results.map(asText);
@@ -124,18 +145,20 @@ export async function publishBatch(
 ): Promise<string[]> {
   checkArray('payloads', payloads);
   const { id, rest } = parseOptions(options);
-  if (Buffer.byteLength(id) > BATCH_ID_BYTES_MAX) throw new RangeError(`id has at most ${BATCH_ID_BYTES_MAX} bytes`);
+  if (Buffer.byteLength(id ?? '') > BATCH_ID_BYTES_MAX) {
+    throw new RangeError(`id has at most ${BATCH_ID_BYTES_MAX} bytes`);
+  }
   const { signal } = options;
   const encoded = Array.from(payloads, encode);
   if (encoded.some((payload) => Buffer.byteLength(payload) > PAYLOAD_BYTES_MAX)) {
     throw new RangeError(`a payload has at most ${PAYLOAD_BYTES_MAX} bytes`);
   }
   const ids: string[] = [];
-  const route = ['QUEUE.PUBLISHBATCH', topic];
   for (const part of split(encoded)) {
-    const command = [...route, part.length, ...part, 'ID', `${id}/${ids.length}`, ...rest];
+    const head = ['QUEUE.PUBLISHBATCH', topic, part.length, ...part];
+    const tail = [...option('ID', id && `${id}/${ids.length}`), ...rest];
     try {
-      ids.push(...await exchange(cluster, 'idempotent', route, { signal }, (link) => sendPart(link, command)));
+      ids.push(...await sendOnce(cluster, head, tail, options, sendPart));
     } catch (error) {
       if (ids.length === 0 || signal?.aborted || !(error instanceof SynaxisError)) throw error;
       throw new UnknownOutcomeError(`only ${ids.length} messages are known to be stored: ${error.message}`, error.code);

@@ -8,7 +8,7 @@ from ._cluster import Cluster, Node
 from ._connection import Connection, LinkError, OnStall, ResourceError, TlsError, checked
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError, StoppedError, UnavailableError, UnknownOutcomeError
 from ._pipeline import Pipeline
-from ._protocol import Command, encode
+from ._protocol import Command, encode, random_id
 from ._resp import CHUNK_BYTES, pack
 from ._routes import hash_tag, service_of
 from ._runtime import Stop
@@ -96,23 +96,41 @@ class Channel:
 
 
 async def request(cluster: Cluster, kind: Kind, *commands: Command, timeout: float | None = None,
-                  stop: Stop | None = None, lane: Lane = Lane.ORDINARY) -> Any:
+                  stop: Stop | None = None, lane: Lane = Lane.ORDINARY,
+                  if_sent_once: Callable[[], None] | None = None) -> Any:
     """Sends a single request, as Channel.request() does, on any connection of the pool."""
     if cluster.closed and lane is not Lane.URGENT:
         cluster.check_open()
     channel = Channel(cluster, lane)
     try:
-        reply = await _Request(channel, kind, commands, timeout, stop, None).start()
+        reply = await (attempts := _Request(channel, kind, commands, timeout, stop, None)).start()
     finally:
         channel.close()
+    if if_sent_once and not attempts.was_resent:
+        if_sent_once()
     if not cluster.runtime.is_blocking and lane is not Lane.URGENT:
         await cluster.runtime.wait_to_resume()
     return reply
 
 
+async def request_publish(cluster: Cluster, kind: Kind, head: Command, options: Command, timeout: float | None = None) -> Any:
+    """Sends a publish with an IDEM id, which makes the server forget that of the writer's previous command.
+
+    A writer is not reused while an abandoned attempt may still arrive (docs/internals/queue.md, "Deduplication").
+    """
+    idle = cluster.enter().idle_writers
+    try:
+        writer = idle.pop()
+    except IndexError:
+        writer = random_id()
+    return await request(cluster, kind, [*head, 'IDEM', f'~{random_id()}~{writer}', *options], timeout=timeout,
+                         if_sent_once=lambda: idle.append(writer))
+
+
 class _Request:
     """The attempts to execute one command or transaction."""
     waiting_since: float
+    was_resent = False
 
     def __init__(self, channel: Channel, kind: Kind, commands: Sequence[Command], timeout: float | None,
                  stop: Stop | None, on_reply: OnReply | None, dialogue: Dialogue | None = None) -> None:
@@ -186,6 +204,7 @@ class _Request:
             except StoppedError:
                 raise
             except Error as error:
+                self.was_resent = True
                 await self._prepare_retry(error, tried_all=attempts % len(cluster.nodes) == 0)
 
     async def _prepare_retry(self, error: Error, tried_all: bool) -> None:

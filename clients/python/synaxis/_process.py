@@ -27,6 +27,7 @@ class Process:
         self.forked_by: int | None = None  # This is the thread or greenlet that called os.fork(), if one did.
         self.forking: set[int] = set()  # These threads are inside os.fork().
         self.forks = 0
+        self.idle_writers: list[str] = []  # These names have no publish under way (_channel.request_publish).
         self._sockets: weakref.WeakKeyDictionary[socket.socket, int] = weakref.WeakKeyDictionary()  # with their inodes
 
     def check(self) -> None:

@@ -1,10 +1,10 @@
 """Publishes to a topic, and manages it."""
 import itertools
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Iterable, Iterator, Mapping
 from typing import Any
 
-from ._channel import Kind, request
+from ._channel import Kind, request, request_publish
 from ._cluster import Cluster
 from ._errors import Error, RefusedError, UnknownOutcomeError, with_upgrade_advice
 from ._lock import BaseLock, fence_option
@@ -58,6 +58,19 @@ def _nx_options(nx: bool, id: str | None) -> Command:
     if nx and id is None:
         raise TypeError('nx= needs id=')
     return ['NX', 'NONCE', random_id()] if nx else []
+
+
+async def _in_turn(parts: Iterable[Awaitable[Any]]) -> list[Any]:
+    """Returns the replies to the parts of a request, which are created and sent one after another."""
+    replies = []
+    try:
+        for part in parts:
+            replies.append(await part)
+    except Error as error:
+        if replies:
+            raise UnknownOutcomeError(f'a part of the request was executed: {error}', error.code) from None
+        raise
+    return replies
 
 
 def _topic_options(max_deliveries: int | None, retention_bytes: int | None, **durations: Duration | None) -> Command:
@@ -201,13 +214,13 @@ class BaseQueue:
         Args:
             json: This is serialised, and sent instead of `payload`.
             key: Messages with the same key go to one partition.
-            id: A publish with the same ID within two minutes adds nothing. The default is random; choose one to repeat
-                the call safely after UnknownOutcomeError.
+            id: A publish with the same ID within two minutes adds nothing, unless the message was removed, as by
+                cancel(). Choose one to repeat the call safely after UnknownOutcomeError.
             priority: From 0 to 3. Higher priorities are delivered first.
             delay: The message is not delivered before this time has passed.
             headers: The handler receives these with the payload.
             fence: The message is refused with LockLostError if this lock is lost.
-            nx: If another call has used `id`, even for a message that was cancelled, the code DUPLICATE is raised.
+            nx: If another call has used `id`, the code DUPLICATE is raised.
             outcome: The queue keeps how the message ended for this long, for state() and result().
             group: This consumer group's end counts for `outcome` and `batch`. The default is the first to finish.
             unique: While a message with this name waits for its first delivery, the call stores nothing. It returns
@@ -221,9 +234,11 @@ class BaseQueue:
             options += ['UNIQUE', unique]
         if after is not None:
             options += ['AFTER', after[0], after[1]]
-        command: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json), 'ID', id or random_id(), *options]
+        if id is not None:
+            options += ['ID', id]
+        head: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json)]
         try:
-            reply = await request(self._cluster, Kind.IDEMPOTENT, command)
+            reply = await request_publish(self._cluster, Kind.IDEMPOTENT, head, options)
         except Error as error:
             raise error if outcome is None else with_upgrade_advice(error) from None
         if unique is None:
@@ -248,11 +263,12 @@ class BaseQueue:
             raise TypeError('give either payloads or json=')
         options = [*_publish_options(key, id, priority, delay, headers, fence), *_nx_options(nx, id),
                    *_outcome_options(outcome, group, batch)]
-        if len(batch_id := encode(id or random_id())) > BATCH_ID_BYTES_MAX:
+        if len(batch_id := encode(id or '')) > BATCH_ID_BYTES_MAX:
             raise ValueError(f'the id of a batch has at most {BATCH_ID_BYTES_MAX} bytes')
-        replies = await self._send_parts(Kind.BATCH, (
-            ['QUEUE.PUBLISHBATCH', self.topic, len(part), *part, 'ID', b'%s/%d' % (batch_id, start), *options]
-            for start, part in _split(_as_list('payloads', payloads))))
+        replies = await _in_turn(
+            request_publish(self._cluster, Kind.BATCH, ['QUEUE.PUBLISHBATCH', self.topic, len(part), *part],
+                            ['ID', b'%s/%d' % (batch_id, start), *options] if batch_id else options)
+            for start, part in _split(_as_list('payloads', payloads)))
         return [decode(message_id) for reply in replies for message_id in reply]
 
     async def call(self, payload: Value | None = None, *, json: object = OMITTED, timeout: Duration = 30,
@@ -266,11 +282,12 @@ class BaseQueue:
         """
         timeout = seconds('timeout', timeout, 0.001, OUTCOME_MAX)
         deadline = now() + timeout
-        command: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json), 'ID', random_id(),
-                            *_publish_options(key, None, priority, delay, headers, fence),
-                            *_outcome_options(max(timeout, CALL_OUTCOME_MIN), group)]
+        head: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json)]
+        options = [*_publish_options(key, None, priority, delay, headers, fence),
+                   *_outcome_options(max(timeout, CALL_OUTCOME_MIN), group)]
         await check_access(self._cluster, self.topic, min(timeout, self._cluster.timeout))
-        id = decode(await request(self._cluster, Kind.IDEMPOTENT, command, timeout=min(deadline - now(), self._cluster.timeout)))
+        id = decode(await request_publish(self._cluster, Kind.IDEMPOTENT, head, options,
+                                          min(deadline - now(), self._cluster.timeout)))
         return result_of(id, await Wait(self._cluster, id, deadline - now(), may_be_over=False).run())
 
     async def result(self, id: str, *, timeout: Duration | None = None) -> Any:
@@ -371,12 +388,4 @@ class BaseQueue:
         return f'<synaxis.Queue {self.topic!r}>'
 
     async def _send_parts(self, kind: Kind, commands: Iterable[Command]) -> list[Any]:
-        replies = []
-        try:
-            for command in commands:
-                replies.append(await request(self._cluster, kind, command))
-        except Error as error:
-            if replies:
-                raise UnknownOutcomeError(f'a part of the request was executed: {error}', error.code) from None
-            raise
-        return replies
+        return await _in_turn(request(self._cluster, kind, command) for command in commands)

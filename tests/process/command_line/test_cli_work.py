@@ -113,9 +113,11 @@ def test_publish_skips_or_reports_blank_lines():
         assert 'empty' in synaxis(cluster, 'queue', 'publish', 'mail', '').stderr
 
 
-def test_publish_warns_when_ids_are_forgotten():
+def test_a_rerun_of_a_long_input_publishes_nothing():
     with Cluster(1) as cluster:
         lines = pathlib.Path(cluster.base, 'lines')
         lines.write_text('x\n' * 101000)
-        done = synaxis(cluster, 'queue', 'publish', 'mail', '-f', lines, '--id-prefix', 'a', '--timeout', '60s', timeout=100)
-        assert done.returncode == 0 and done.stderr.count('cannot cover') == 1, done
+        for _ in range(2):
+            done = synaxis(cluster, 'queue', 'publish', 'mail', '-f', lines, '--id-prefix', 'a', '--timeout', '60s', timeout=100)
+            assert done.returncode == 0 and 'cannot cover' not in done.stderr, done
+        assert json.loads(synaxis(cluster, 'queue', 'info', 'mail', '--json').stdout)['messages'] == 101000

@@ -53,6 +53,34 @@ def test_messages_and_batches_are_published_once():
             assert stage.stored() == payloads and stage.stored('id') == ids
 
 
+def test_a_late_publish_is_recognised_after_later_ones():
+    @on_every_api
+    def scenario(stage):
+        stage.create()
+        request = stage.relay.hold_request('QUEUE.PUBLISH')
+        for payload in 'abc':
+            stage.queue('publish', payload=payload)
+        request.deliver()
+        assert stage.stored() == ['a', 'b', 'c']
+        late, resent, second, third = (sent[sent.index('IDEM') + 1].split('~')[2] for sent in stage.relay.sent('QUEUE.PUBLISH'))
+        assert late == resent != second == third  # The server keeps only the last ID of a writer.
+
+
+def test_a_resent_publish_does_not_bring_back_a_purged_message():
+    @on_every_api
+    def scenario(stage):
+        stage.create()
+        for options in {}, {'id': 'order'}:
+            reply = stage.relay.hold_reply('QUEUE.PUBLISH')
+            call = stage.begin('publish', topic=stage.name, payload='purged', **options)
+            reply.wait()
+            assert stage.raw.cmd('QUEUE.PURGE', stage.name) == 1
+            reply.lose()
+            call.result()
+        stage.queue('publish', payload='new', id='order')
+        assert [message['payload'] for message in stage.raw.cmd('QUEUE.PEEK', stage.name, 0, 0, 'COUNT', 9)] == ['new']
+
+
 def test_a_lost_count_is_an_unknown_outcome():
     @on_every_api
     def scenario(stage):
