@@ -1,6 +1,6 @@
 #!/bin/bash
 # Measures what tasks cost beside a plain work() handler: the empty jobs that one worker finishes per second, and its
-# processor time for each, on three nodes on this machine. A task without a record must reach 80 % of the plain rate.
+# processor time for each, on three nodes on this machine. A task with an outcome should reach 90 % of the plain rate.
 #
 #   bench/jobs/tasks.sh           3 rounds of 20,000 jobs; raw results go to bench/results/
 #   bench/jobs/tasks.sh --rounds 5 --seconds 10       A round has 5,000 jobs for each second.

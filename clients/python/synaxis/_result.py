@@ -24,12 +24,12 @@ def is_over(description: Description) -> bool:
 def result_options(result: object) -> Command:
     """Returns the options of QUEUE.ACK for a handler's result. The value is the second."""
     try:
-        value, kind = (bytes(result), ()) if isinstance(result, _BYTES) else (encode_json(result), ('TYPE', 'json'))
+        value, kind = (bytes(result), ()) if isinstance(result, _BYTES) else (encode_json(result), (b'TYPE', b'json'))
     except Exception as error:
         reason = f'the result is neither bytes nor JSON: {error}'
     else:
         if len(value) <= RESULT_BYTES_MAX:
-            return ['RESULT', value, *kind]
+            return [b'RESULT', value, *kind]
         reason = f'the result has {len(value)} bytes, and the limit is {RESULT_BYTES_MAX}'
     return ['RESULT', reason.encode('utf-8', 'backslashreplace'), 'TYPE', 'invalid']
 

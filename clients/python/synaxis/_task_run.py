@@ -173,8 +173,8 @@ class RunningJob:
         if result is not None:
             check_result(result)
         if self._options.result_ttl:
-            self._delivery.result_options = ['RESULT', strict_json(result, f'the result of the task {self.task!r}'),
-                                             'TYPE', 'json', 'OUTCOME', milliseconds(self._options.result_ttl)]
+            self._delivery.result_options = [b'RESULT', strict_json(result, f'the result of the task {self.task!r}'),
+                                             b'TYPE', b'json', b'OUTCOME', milliseconds(self._options.result_ttl)]
         self._is_final = False
 
     def _retry_delay(self, failure: BaseException) -> float | None:

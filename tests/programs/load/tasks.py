@@ -21,7 +21,8 @@ def main(kind: str, port: int, count: int, concurrency: int) -> None:
         return number
 
     app.task(empty)
-    queue.publish_batch([json.dumps({'args': [number]}) for number in range(count)], headers={'task': 'empty'})
+    queue.publish_batch([json.dumps({'args': [number]}) for number in range(count)], headers={'task': 'empty'},
+                        outcome=60 if kind == 'recorded' else None)
     began, used = time.monotonic(), time.process_time()
     if kind == 'plain':
         queue.work(lambda message: empty(*json.loads(message.payload)['args']), group='tasks', concurrency=concurrency, stop=stop)
