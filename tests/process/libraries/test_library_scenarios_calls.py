@@ -4,9 +4,9 @@ import re
 import shlex
 import subprocess
 
-from harness import BINARY, ROOT, wait_for
+from harness import BINARY, ROOT
 from libraries.scenarios.drivers import APIS, LONG, PATIENCE, Driver
-from libraries.scenarios.stage import GROUP, SHORT, play, steady_node
+from libraries.scenarios.stage import GROUP, happens, play, steady_node
 from support.c_client import addresses
 from support.python_client_help import in_background
 from traits import traits
@@ -107,16 +107,14 @@ def test_a_call_outlasts_lost_replies():
 def test_a_handler_that_has_committed_keeps_its_message_until_it_ends_or_overruns():
     @on_every_caller
     def scenario(stage):
-        stage.create()
-        worker, pending = stage.work(visibility=SHORT), call(stage)
-        handler = worker.handler('job')
-        if handler.commit(f'{stage.name}:done').status('OK STALERECEIPT') == 'OK':  # A stalled machine may lose the delivery.
-            extensions = len(stage.relay.sent('QUEUE.EXTEND'))
-            wait_for('an extension after the commit', lambda: len(stage.relay.sent('QUEUE.EXTEND')) > extensions or pending.results.qsize())
-            assert len(stage.relay.sent('QUEUE.EXTEND')) > extensions
-        worker.interrupt()
-        handler.end()
-        worker.result()
+        for visibility in stage.attempts('an extension after a commit'):
+            stage.create(max_deliveries=1)
+            worker = stage.work(visibility=visibility)
+            call(stage)
+            if worker.handler('job').commit(f'{stage.name}:done').status('OK STALERECEIPT UNKNOWN') == 'OK':
+                goal = len(stage.relay.sent('QUEUE.EXTEND')) + 2  # One may have been under way.
+                if happens(lambda: len(stage.relay.sent('QUEUE.EXTEND')) >= goal, 2 * visibility):
+                    break
 
         for time_limit in stage.attempts('a commit within the time limit'):
             stage.create(max_deliveries=1)

@@ -173,7 +173,7 @@ def test_a_handler_that_ends_after_its_delivery_has_timed_out_is_acknowledged():
 def test_an_acknowledgement_outlasts_the_timeout_of_its_client():
     def scenario(stage):
         stage.create('job', max_deliveries=1)
-        stage.connect(addresses(stage.relay), timeout=SHORT)
+        wait_for('a login', lambda: stage.begin('connect', nodes=addresses(stage.relay), timeout=SHORT).status('OK UNAVAILABLE') == 'OK')
         worker = stage.work()
         handler = worker.handler('job', 1)
         with stage.relay.refusing('QUEUE.ACK', 'NOQUORUM the acknowledgement does not arrive'):

@@ -55,7 +55,7 @@ def clean_up():
     return {1}
 '''
 STORY = '''
-import asyncio, contextlib, datetime, functools, subprocess, sys, unittest, django
+import asyncio, contextlib, datetime, functools, json, subprocess, sys, unittest, django
 django.setup()
 from django.db import transaction
 from django.tasks import default_task_backend as backend
@@ -100,6 +100,15 @@ assert backend.app.job(later.id).cancel()
 later.refresh()
 assert (later.status, later.errors[0].exception_class.__name__) == ('FAILED', 'JobError') and 'cancelled' in later.errors[0].traceback
 assert clean_up.get_result(later.id).task.run_after == tomorrow
+# Release 0.10.0 has left these records, of messages that kept no outcome.
+old, client, call = [], backend.app.client, {'task': 'shop.tasks.charge', 'args': [4], 'kwargs': {'amount': 1}, 'using': {}}
+record = {'task': call['task'], 'state': 'succeeded', 'attempts': 1, 'enqueued_at': 1, 'started_at': 2, 'finished_at': 3, 'django': call, 'result': 5}
+for keys in {'': record}, {':cancel': 3, ':call': call}:
+    client.queue('tasks').cancel(id := client.queue('tasks').publish(''))
+    for suffix, value in keys.items():
+        client.cache.set(id.replace('tasks', '{tasks}:task') + suffix, json.dumps(value))
+    old.append(charge.get_result(id))
+assert [(result.status, result.args) for result in old] == [('SUCCESSFUL', [4]), ('FAILED', [4])] and old[0].return_value == 5
 for id in 'mail:0:2', 'other:0:0', 'nonsense':
     with raises(TaskResultDoesNotExist):
         backend.get_result(id)

@@ -81,7 +81,7 @@ def test_the_manuals_first_task_and_ctrl_c():
         os.killpg(worker.pid, signal.SIGINT)
         wait_for('the stop', lambda: 'stopping' in project.log(), PATIENCE)
         (project.folder / 'release').touch()
-        assert worker.wait(PATIENCE) == 0 and job.result(0) == pid
+        assert worker.wait(PATIENCE) == 0 and job.result(PATIENCE) == pid
         assert 'of resize has returned' in project.log() and 'Traceback' not in project.log()
 
 
@@ -180,7 +180,7 @@ def test_processes_run_until_the_queues_are_empty():
     with shop() as (app, project):
         jobs = [app.remote('grow').enqueue(0) for _ in range(6)]
         project.run(*WORKER, '--until-empty', '--processes', '2', '--max-jobs', '2', '--queues', 'tasks')
-        assert len({job.result(0) for job in jobs}) >= 3
+        assert len({job.result(PATIENCE) for job in jobs}) >= 3
 
 
 def test_mistakes_end_the_command():

@@ -61,6 +61,7 @@ def test_a_job_has_the_agreed_message_and_outcome():
         assert status.enqueued_at <= status.started_at <= status.finished_at
         assert client.command('KEYS', '*') == [] and b'cmdstat_multi' not in client.command('INFO', 'commandstats')
         assert app.job(job.id).result() == 3
+        wait_for('a result without waiting', lambda: not in_background(job.result, 0).exception(PATIENCE))
         for unknown in unrecorded, app.job('tasks:0:99'), app.job('tasks:7:0'), app.job('absent:0:0'):
             assert unknown.status().state == 'unknown' and not unknown.cancel()
             with raises(synaxis.JobError, 'no outcome'):
@@ -174,7 +175,7 @@ def test_waiting_for_a_deployment_costs_no_attempt_and_no_key():
         app.task(lambda: synaxis.current_job().attempt, name='new')
         job.promote()
         drain(app)
-        assert job.result(0) == 1
+        assert job.result(PATIENCE) == 1
 
 
 def test_an_id_belongs_to_its_task_and_a_job_can_be_rescheduled():
@@ -192,8 +193,8 @@ def test_an_id_belongs_to_its_task_and_a_job_can_be_rescheduled():
         assert client.queue('tasks').promote([other.id]) == 1 and not other.promote() and not app.job('absent:0:0').promote()
         overdue = first.options(id=None, delay=-5).enqueue('é' * 500_000 + '\ud800')
         drain(app)
-        assert (other.result(0), overdue.result(0), lead.result(0)) == (0, 500_001, None)
-        assert app.job(f"tasks:0:{int(overdue.id.rpartition(':')[2]) + 1}").result(0) == len('chained')
+        assert (other.result(PATIENCE), overdue.result(PATIENCE), lead.result(PATIENCE)) == (0, 500_001, None)
+        assert app.job(f"tasks:0:{int(overdue.id.rpartition(':')[2]) + 1}").result(PATIENCE) == len('chained')
 
 
 def test_a_worker_warns_of_a_topic_that_limits_the_attempts():
@@ -218,7 +219,7 @@ def test_priorities_delays_ids_and_schedules():
         with running(app):
             wait_for('both schedules', lambda: {'tick', 'tock'} <= {*seen.queue.copy()})
             wait_for('an occurrence after one that kept its outcome', lambda: seen.queue.copy().count('tock') >= 2)
-        assert app.job('notes:0:4').wait(0).state == 'succeeded'
+        assert app.job('notes:0:4').wait(PATIENCE).state == 'succeeded'
 
 
 def test_a_cancelled_job_commits_nothing_and_spares_its_batch():
@@ -246,6 +247,17 @@ def test_a_cancelled_job_commits_nothing_and_spares_its_batch():
         assert [job.wait().state for job in (waiting, *jobs)] == ['cancelled', 'succeeded', 'cancelled', 'succeeded', 'succeeded']
         with raises(synaxis.JobError, 'was cancelled'):
             waiting.result()
+
+
+def test_a_refused_link_of_a_chain_fails_only_its_own_job():
+    with application() as (app, client):
+        client.queue('full').create(partitions=1)
+        follow = app.remote('follow', queue='full', id='taken')
+        client.queue('full').publish('', id=hashlib.sha256(b'follow\0taken').hexdigest(), key='another key')
+        lead = app.task(lambda chains: chains and follow.chain(), name='lead')
+        jobs = [lead.enqueue(chains) for chains in (False, True, False)]
+        drain(app, concurrency=3)
+        assert [job.status().state for job in jobs] == ['succeeded', 'failed', 'succeeded']
 
 
 def test_async_tasks_hooks_and_time_limits():
@@ -336,7 +348,7 @@ def test_a_job_that_an_operator_removes_has_a_true_state():
             for status in waiting.result(PATIENCE), job.status():
                 assert (status.state, status.outcome) == ('cancelled', outcome), status
             with raises(synaxis.JobError, f'was {outcome}') as caught:
-                job.result(0)
+                job.result(PATIENCE)
             assert caught.exception.code == 'CANCELLED'
 
 

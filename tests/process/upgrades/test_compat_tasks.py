@@ -114,8 +114,8 @@ def test_jobs_and_results_outlast_the_upgrade_under_pbft():
     outlast_the_upgrade('tasks_pbft')
 
 
-def check_upgrade_is_asked_for(node, queue):
-    with contextlib.closing(synaxis.Tasks(addresses(node), queue=queue, timeout=2 * SLOW)) as app:
+def check_upgrade_is_asked_for(node, queue, **options):
+    with contextlib.closing(synaxis.Tasks(addresses(node), queue=queue, **options)) as app:
         task, job = app.task(len), app.job(f'{queue}:0:0')
         for use in (lambda: task.enqueue(''), job.status, lambda: job.result(PATIENCE), lambda: app.work(until_empty=True),
                     lambda: app.client.queue(queue).call('job')):
@@ -135,7 +135,7 @@ def test_jobs_wait_for_the_upgrade():
         cluster, (stored, continued) = open_stored(path)
         with cluster:
             start_at_the_floor(cluster)
-            check_upgrade_is_asked_for(cluster.nodes[0], QUEUES[0][0])
+            check_upgrade_is_asked_for(cluster.nodes[0], QUEUES[0][0], timeout=5 * SLOW)  # The library first waits for the version.
             raise_version(cluster, stored, continued)
             check_jobs_are_run(cluster.nodes[0])
 
