@@ -1,7 +1,6 @@
 """call() in blocking Python, asyncio and Node.js: its results, errors and access rules. See also test_call_failover.py."""
 import pathlib
 import re
-import shlex
 import subprocess
 
 from harness import BINARY, ROOT
@@ -136,34 +135,33 @@ def test_a_handler_answers_whoever_has_asked_for_an_outcome():
             ended, = stage.raw.cmd('QUEUE.WAIT', 0, stage.name, message)
             assert (ended['state'], ended['result'], ended['result_type']) == (state, result, kind)
         worker.stop()
-        assert ['RESULT' in words for words in stage.relay.sent('QUEUE.ACK')] == [True, False] and not stage.relay.sent('MULTI')
+        has_result = {words[3]: 'RESULT' in words for words in stage.relay.sent('QUEUE.ACK')}  # A worker that stops may repeat one.
+        assert [*has_result.values()] == [True, False] and not stage.relay.sent('MULTI'), stage.relay.sent('QUEUE.ACK')
 
 
 def test_a_call_needs_the_rules_of_the_manual():
     def scenario(stage):
-        def log_in(driver, role, with_rules):
-            driver.connect(f'redis://{role}-{with_rules}:secret@{addresses(stage.relay)}')
+        def log_in(driver, role):
+            driver.connect(f'redis://{role}:secret@{addresses(stage.relay)}')
 
         stage.name = f'render{CALLERS.index(stage.api)}'
         stage.create()
-        log_in(stage, 'producer', False)
+        log_in(stage, 'producer')
         call(stage).result('DENIED')
         assert stage.stored() == []
-        log_in(stage, 'producer', True)
+        log_in(stage, 'caller')
         with Driver(stage.api) as consumer:
-            log_in(consumer, 'consumer', False)
+            log_in(consumer, 'consumer')
             worker, pending = consumer.begin('work', topic=stage.name), call(stage)
             worker.handler('job', 1).end()
             pending.result()
             worker.stop()
 
     manual = pathlib.Path(ROOT, 'docs/jobs.md').read_text('utf-8')
-    commands = re.findall(r'synaxis user add \w+ (render --role (\w+).*)', manual)
-    assert [role for _, role in commands] == ['producer', 'consumer'], f'docs/jobs.md has other commands for adding users: {commands}'
+    roles = re.findall(r'synaxis user add \w+ render --role (\w+)$', manual, re.MULTILINE)
+    assert roles == ['caller', 'consumer'], f'docs/jobs.md has other commands for adding users: {roles}'
     with steady_node() as (node, _):
-        for line, role in commands:
-            options = shlex.split(line.replace('render', 'render?'))  # The APIs share the users, because passwords are slow to hash.
-            for with_rules in {False, role == 'producer'}:
-                subprocess.run([BINARY, 'user', 'add', f'{role}-{with_rules}', *(options if with_rules else options[:3]), '--nodes', addresses(node)],
-                               input=b'secret', check=True, timeout=PATIENCE)
+        for role in *roles, 'producer':  # The APIs share the users, because passwords are slow to hash.
+            subprocess.run([BINARY, 'user', 'add', role, 'render?', '--role', role, '--nodes', addresses(node)],
+                           input=b'secret', check=True, timeout=PATIENCE)
         play(scenario, node, apis=CALLERS)
