@@ -247,6 +247,7 @@ static void on_delivered(struct entry_of *e, struct model_topic *t, const struct
     }
     struct model_pend *x = model_pend(pos, d->receipt.offset);
     model_set_out(pos, x, true);
+    x->has_timed_out = false;
     x->delivery = d->receipt.delivery;
     x->generation = d->receipt.generation;
     x->deliveries = d->deliveries;
@@ -344,7 +345,6 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
         x->deadline_ms = e->time_ms + it->delay_ms;
         e->s->queue->due_ms[e->group] = 0;
     } else if (it->mode == NACK_FATAL) {
-        x->ending = ENDING_FAILED;
         model_die(pos, x);
     } else if (it->mode == NACK_FAIL) {
         x->ending = ENDING_FAILED;
@@ -385,8 +385,7 @@ static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply
         }
         struct model_position *pos = &p->positions[group];
         struct model_pend *x = model_pend(pos, it.receipt.offset);
-        bool is_late = e->rules >= FEATURE_LATE_ACKS && it.kind == SETTLE_ACK && x->ending == ENDING_TIMEOUT &&
-                       (x->state == MODEL_FREE || x->state == MODEL_DEAD);
+        bool is_late = x->has_timed_out && it.kind == SETTLE_ACK && x->state != MODEL_DONE;
         bool ok = (x->state == MODEL_OUT || is_late) && x->delivery == it.receipt.delivery && x->generation == it.receipt.generation;
         TRACE(e->s, "group %u index %llu: %s:%u:%llu g%u delivery %llu settle %u.%u: %u", e->group, (unsigned long long)e->index, t->name,
               it.receipt.partition, (unsigned long long)it.receipt.offset, group, (unsigned long long)it.receipt.delivery, it.kind, it.mode, st);
@@ -561,7 +560,7 @@ void queue_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t tim
     }
     queue_note_limits(s, group);
     if (h.kind == QUEUE_OP_TICK) {
-        model_due(s, group, time_ms, horizon_read(&r, true, time_ms));
+        model_due(s, group, time_ms, horizon_read(&r, true, time_ms), e.rules);
     }
     if (out->n_results > first) {
         check_entry(&e, &h, &r, out, first);

@@ -5,6 +5,7 @@
 #include "sim_queue.h"
 
 #include "nodes/queue_node/queue_sim_probes.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/hash.h"
 
 #include <stdio.h>
@@ -133,7 +134,7 @@ void model_fail(struct model_topic *t, struct model_position *pos, struct model_
 }
 
 static void position_due(struct model_topic *t, struct model_partition *p, struct model_position *pos, uint64_t now_ms,
-                         uint64_t horizon_ms, uint64_t *next)
+                         uint64_t horizon_ms, uint32_t version, uint64_t *next)
 {
     for (uint64_t o = 0; o < p->count && o < pos->cap && pos->out > 0; o++) {
         struct model_pend *x = &pos->pends[o];
@@ -142,6 +143,7 @@ static void position_due(struct model_topic *t, struct model_partition *p, struc
         }
         if (x->deadline_ms <= horizon_ms) {
             x->ending = ENDING_TIMEOUT;
+            x->has_timed_out = version >= FEATURE_LATE_ACKS;
             model_fail(t, pos, x, now_ms, SETTLE_DELAY_DEFAULT);
         } else {
             *next = x->deadline_ms < *next ? x->deadline_ms : *next;
@@ -149,7 +151,7 @@ static void position_due(struct model_topic *t, struct model_partition *p, struc
     }
 }
 
-void model_due(struct sim *s, uint32_t group, uint64_t now_ms, uint64_t horizon_ms)
+void model_due(struct sim *s, uint32_t group, uint64_t now_ms, uint64_t horizon_ms, uint32_t version)
 {
     struct sim_queue *q = s->queue;
     q->tick_ms[group] = now_ms;
@@ -162,7 +164,7 @@ void model_due(struct sim *s, uint32_t group, uint64_t now_ms, uint64_t horizon_
         for (uint32_t k = 0; t->checked && t->id != 0 && k < t->config.partitions; k++) {
             struct model_partition *p = &t->parts[k];
             for (uint32_t g = 0; g < QSIM_GROUPS && p->group == group; g++) {
-                position_due(t, p, &p->positions[g], now_ms, horizon_ms, &next);
+                position_due(t, p, &p->positions[g], now_ms, horizon_ms, version, &next);
             }
         }
     }

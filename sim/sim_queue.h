@@ -66,6 +66,7 @@ struct model_pend {
     uint8_t state;
     bool redriven, seen;       /* by a client */
     bool died;
+    bool has_timed_out;        /* Its newest delivery has timed out at a version with FEATURE_LATE_ACKS. */
     bool may_count, must_count; /* Its first delivery was given back, after a later message was claimed, or is still counted. */
     bool was_passed;           /* `deliveries` includes that delivery, which is not an attempt. */
     bool is_kept;              /* The release that is being checked lists its receipt. */
@@ -164,7 +165,7 @@ void queue_payload(struct buf *out, uint64_t op, uint32_t size);
 struct model_topic *model_topic_of(struct sim *s, uint64_t id, uint32_t *number);
 struct model_pend *model_pend(struct model_position *pos, uint64_t offset);
 void model_position_open(struct model_topic *t, struct model_partition *p, uint32_t group);
-void model_due(struct sim *s, uint32_t group, uint64_t now_ms, uint64_t horizon_ms); /* what is due by then */
+void model_due(struct sim *s, uint32_t group, uint64_t now_ms, uint64_t horizon_ms, uint32_t version); /* what is due by then */
 void model_set_out(struct model_position *pos, struct model_pend *x, bool out);
 void model_fail(struct model_topic *t, struct model_position *pos, struct model_pend *x, uint64_t now_ms, uint64_t delay_ms);
 void model_die(struct model_position *pos, struct model_pend *x);

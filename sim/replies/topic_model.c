@@ -235,7 +235,6 @@ void topic_on_consumed(struct topic_model *t, uint32_t group, uint32_t consumer,
         struct progress *p = &m->groups[group];
         *p = (struct progress){.state = PROGRESS_IN_FLIGHT,
                                .was_delivered = true,
-                               .has_timed_out = p->has_timed_out && p->deliveries > 0,
                                .deliveries = p->deliveries + 1,
                                .consumer = consumer,
                                .round = p->was_delivered ? p->round : t->round,
@@ -249,9 +248,12 @@ void topic_on_consumed(struct topic_model *t, uint32_t group, uint32_t consumer,
 
 void topic_on_offered(struct topic_model *t, uint32_t group)
 {
-    memcpy(t->groups[group].received_max, t->ends, sizeof t->ends);
+    for (uint32_t partition = 0; partition < t->partitions; partition++) {
+        uint64_t *received = &t->groups[group].received_max[partition];
+        *received = max_u64(*received, t->ends[partition]);
+    }
     stored_each (m, t) {
-        m->was_offered = m->groups[group].was_offered = true;
+        m->groups[group].was_offered = true;
     }
 }
 

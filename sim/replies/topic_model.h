@@ -26,7 +26,7 @@ struct progress {
     enum progress_state state;
     bool was_delivered;
     bool was_passed;    /* A later message went first, which only a fault that cost this one a delivery explains. */
-    bool has_timed_out; /* Its last counted delivery has timed out, so its newest receipt can still acknowledge it. */
+    bool has_timed_out; /* Its newest delivery has timed out, so that receipt can still acknowledge it. */
     /* Consumers have asked since it last began to wait, so it may have been claimed and given back unseen. */
     bool was_offered;
     uint32_t deliveries, consumer;
@@ -39,8 +39,6 @@ struct progress {
 struct topic_message {
     bool is_stored;
     bool begins_pipeline;
-    bool was_offered; /* Some consumer group may have received it. */
-    bool may_be_held; /* It has outlived a change of MAXAGE or a consumer group, and may since count as delayed. */
     bool died_without_max_age; /* It was a dead letter when the topic got its MAXAGE. */
     uint32_t key;              /* From 1, or 0 if the message has none. */
     uint32_t priority, padding, partition;

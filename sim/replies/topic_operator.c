@@ -68,7 +68,6 @@ void act_alter(struct topic_model *t, uint32_t group)
     t->has_max_age = !t->has_max_age;
     stored_each (m, t) {
         m->died_without_max_age = false;
-        m->may_be_held = true;
         for (uint32_t i = 0; i < TOPIC_GROUPS; i++) {
             m->died_without_max_age |= m->groups[i].state == PROGRESS_DEAD;
         }
@@ -216,18 +215,14 @@ static enum seek_effect effect_on(struct topic_model *t, const struct seek_targe
     const struct topic_group *g = &t->groups[group];
     const struct progress *p = &m->groups[group];
     struct seek_place place = place_of(t, to, m->partition);
-    if (to->offset == UINT64_MAX || !g->exists) {
+    if (to->offset == UINT64_MAX || (!g->exists && t->groups[(group + 1) % TOPIC_GROUPS].exists)) {
         return SEEK_SKIPS;
     }
-    /* Once a delayed message has been delivered, a replay of it is like any other. */
-    bool is_delayed = m->due_us == NEVER_US || (m->due_us != 0 && !m->was_offered);
-    if (p->was_delivered || is_delayed || place.max < g->received_min[m->partition]) {
+    if (p->was_delivered || m->due_us != 0 || place.max < g->received_min[m->partition]) {
         return SEEK_SPARES;
     }
     bool is_forward = place.min >= g->received_max[m->partition];
-    return is_forward && !p->was_offered && m->due_us == 0 && !m->may_be_held && episode_healthy(t->episode)
-               ? SEEK_SKIPS
-               : SEEK_MAY_SKIP;
+    return is_forward && !p->was_offered && episode_healthy(t->episode) ? SEEK_SKIPS : SEEK_MAY_SKIP;
 }
 
 /* Compares the seek's effects, by the messages' indexes, with QUEUE.STATE, and learns those that were in doubt. */
@@ -272,7 +267,7 @@ void act_seek(struct topic_model *t, uint32_t group)
     for (uint32_t partition = 0; partition < t->partitions; partition++) {
         if (to.partition == TOPIC_PARTITIONS || to.partition == partition) {
             g->received_min[partition] = 0;
-            g->received_max[partition] = max_u64(g->received_max[partition], place_of(t, &to, partition).max);
+            g->received_max[partition] = max_u64(g->received_max[partition], place_of(t, &to, partition).max + 1);
         }
     }
     g->exists = true;
@@ -293,7 +288,6 @@ void act_switch_group(struct topic_model *t, uint32_t group)
     expect_integer(e, episode_call(e, topic_connection(t), "QUEUE.FORGET %s GROUP g%u", e->name, group), 1);
     stored_each (m, t) {
         topic_rewind(t, m, group);
-        m->may_be_held = true;
     }
     forget_group(g);
     g->is_shared = episode_draw(e, 2);

@@ -235,9 +235,7 @@ static void send_settlement(struct episode *e, uint32_t connection, uint32_t gro
 
 static void apply_settlement(struct topic_model *t, struct topic_message *m, uint32_t group, enum settlement how)
 {
-    if (how != EXTEND && how != NACK_SILENT) {
-        m->groups[group].has_timed_out = how == EXPIRE;
-    }
+    m->groups[group].has_timed_out = how == EXPIRE;
     m->groups[group].was_offered = t->blocked > 0;
     if (how == ACK || how == NACK_FATAL) {
         topic_move(t, m, group, how == ACK ? PROGRESS_FINISHED : PROGRESS_DEAD);
