@@ -272,7 +272,7 @@ void consumer_release(struct queue_sm *sm, struct position *pos, struct consumer
             continue;
         }
         queue_snap_pend(sm, r);
-        r->deliveries -= r->deliveries > 0;
+        r->deliveries -= r->deliveries > 0 && !pend_is_acknowledged(r);
         pend_return(sm, r, 0);
     }
     c->held = false;
