@@ -129,8 +129,9 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
             f->at = (size_t)(before - f->in.ptr);
             return false;
         }
-        bool has_waited = !list_empty(&f->link);
-        if ((got != QUEUE_LOG_OK || (has_waited && was_cancelled(g, f, &d))) && !is_stream(g, f->topic)) {
+        /* An entry that was applied together with the claim may have removed a batch, whose counts its last message needs. */
+        bool may_be_stale = !list_empty(&f->link) || !list_empty(&queue_machine(g)->sm->jobs);
+        if ((got != QUEUE_LOG_OK || (may_be_stale && was_cancelled(g, f, &d))) && !is_stream(g, f->topic)) {
             f->left--; /* The message was cancelled meanwhile, or its topic was deleted. */
             continue;
         }
