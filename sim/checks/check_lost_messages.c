@@ -4,6 +4,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/queue_log_merge.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/queue_node/machine/queue_outcomes.h"
 #include "sim_queue.h"
 
 struct stored_walk {
@@ -37,10 +38,28 @@ static void check_topic_is_stored(void *arg, uint64_t topic, slice_t name, const
     }
 }
 
+/* This reads the outcomes themselves, because queue_sm_needs() could have forgotten them. */
+static void check_outcomes_are_stored(const struct stored_walk *w, const struct partition *p)
+{
+    struct queue_log *log = w->machine->log;
+    uint64_t topic = topic_root(p->topic->id);
+    rows_each (struct outcome_row, row, job_table(p, JOB_OUTCOMES)) {
+        bool has_record = queue_log_has(log, topic, p->number + OUTCOME_PARTITIONS, row->number);
+        if (!outcome_unpack(row).is_range && !(has_record && queue_log_has(log, topic, p->number, row->offset))) {
+            sim_fail(w->s, "Q21: n%u group %u lacks the %s of the outcome of %u:%llu of topic %llu", w->node->index + 1,
+                     w->machine->group, has_record ? "message" : "record", p->number, (unsigned long long)row->offset,
+                     (unsigned long long)topic);
+        }
+    }
+}
+
 void queue_check_stored(struct sim *s, const struct sim_node *n, uint32_t group)
 {
     struct stored_walk w = {.s = s, .node = n, .machine = queue_machine(&n->node->groups[group])};
     queue_sm_topics(w.machine->sm, check_topic_is_stored, &w);
+    list_each (it, &w.machine->sm->jobs) {
+        check_outcomes_are_stored(&w, CONTAINER_OF(it, struct part_jobs, link)->part);
+    }
 }
 
 /* A delivery that is given back is not counted, and by Q13 a consumer sees at most one. Any other has timed out. */

@@ -5,7 +5,8 @@
 
 #include "sim_internal.h"
 
-/* Fails if the node's replica of the group lacks a message that its state machine may still deliver or return. */
+/* Fails if the node's replica of the group lacks a message that its state machine may still deliver or return,
+ * or the message or the record of an outcome (outcomes.md, Q21). */
 void queue_check_stored(struct sim *s, const struct sim_node *n, uint32_t group);
 
 /* At the end of a run without faults, fails if a claimed message was neither sent to its consumer nor given back. */

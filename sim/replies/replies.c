@@ -37,9 +37,11 @@ enum { SCENARIO_COUNT = sizeof SCENARIOS / sizeof SCENARIOS[0] };
 static const struct sim_scenario GREEDY = {"greedy", scenario_greedy};
 static const struct sim_scenario JOBS = {"jobs", scenario_jobs};
 static const struct sim_scenario LIMITS = {"limits", scenario_limits};
+static const struct sim_scenario OUTCOMES = {"outcomes", scenario_outcomes};
 static const struct sim_scenario RELEASE_ORDER = {"release-order", scenario_release_order};
 static const struct sim_scenario READ_ORDER = {"read-order", scenario_read_order};
-static const struct sim_scenario *const ON_REQUEST[] = {&GREEDY, &JOBS, &LIMITS, &RELEASE_ORDER, &READ_ORDER};
+static const struct sim_scenario *const ON_REQUEST[] = {&GREEDY,   &JOBS,          &LIMITS,
+                                                        &OUTCOMES, &RELEASE_ORDER, &READ_ORDER};
 
 static const struct staged_scenario {
     struct sim_scenario scenario;
@@ -119,8 +121,10 @@ void replies_shape(struct sim *s)
     }
     s->n_clients = s->o.clients != 0 ? s->o.clients : 1;
     /* With the usual number of faults, hardly an episode would get beyond its first commands. */
-    bool is_spared = s->o.seed % 2 == 1;
-    bool keeps_faults = (replies_are_greedy(&s->o) || s->o.scenario == &LIMITS) && s->o.seed % 4 == 0;
+    bool is_spared = s->o.scenario == &OUTCOMES ? s->o.seed % 3 == 1 : s->o.seed % 2 == 1;
+    bool keeps_faults = s->o.scenario == &OUTCOMES
+                            ? s->o.seed % 3 == 0
+                            : (replies_are_greedy(&s->o) || s->o.scenario == &LIMITS) && s->o.seed % 4 == 0;
     for (uint32_t f = 0; f < FAULT_COUNT && !keeps_faults; f++) {
         s->on[f] &= f == FAULT_OP_SNAPSHOT || (s->o.faults_on >> f & 1) || (!is_spared && prng_below(&s->prng, 3) == 0);
     }
@@ -163,7 +167,8 @@ void replies_bounds(struct sim *s)
     }
 }
 
-/* The models describe the newest cluster version. Without faults, an episode also expects every node to serve. */
+/* The models describe the newest cluster version, but the history of outcomes may begin before an upgrade. Without
+ * faults, an episode also expects every node to serve. */
 static bool is_ready(const struct episode *e)
 {
     const struct sim *s = e->sim;
@@ -173,7 +178,8 @@ static bool is_ready(const struct episode *e)
             return false;
         }
     }
-    return version_of_all_groups(s) == CLUSTER_VERSION_NEWEST && !s->operators->quiet;
+    uint32_t version = s->o.scenario == &OUTCOMES && !e->is_faultless ? CLUSTER_VERSION_FLOOR : CLUSTER_VERSION_NEWEST;
+    return version_of_all_groups(s) >= version && !s->operators->quiet;
 }
 
 void replies_run(struct sim *s)

@@ -23,6 +23,8 @@ void scenario_ordered_keys(struct episode *e);
 void scenario_jobs(struct episode *e);
 /* Keeps a consumer group at its concurrency or rate, through all faults. */
 void scenario_limits(struct episode *e);
+/* Follows jobs with outcomes, unique keys and batches through all faults, while an operator ends them in every way. */
+void scenario_outcomes(struct episode *e);
 
 /* Pipelines waiters for a lock, observes it, and ends holds and waits in every way. */
 void scenario_lock_waiters(struct episode *e);

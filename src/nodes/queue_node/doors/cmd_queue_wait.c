@@ -8,6 +8,7 @@
 #include "utils/alloc.h"
 #include "utils/compare.h"
 #include "utils/database.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 
@@ -322,7 +323,7 @@ static bool replace_earlier_wait(const struct call *c)
     if (*after_newest > c->slot) {
         return *after_newest > c->slot + 1;
     }
-    if (*after_newest > c->conn->first_slot) {
+    if (*after_newest > c->conn->first_slot && !MUTANT("Q24_LATER")) {
         blocked_end(c->n, c->conn, *after_newest - 1, UNBLOCK_HALF_CLOSED); /* This reason lets it look once. */
     }
     *after_newest = c->slot + 1;

@@ -3,6 +3,7 @@
 
 #include "nodes/queue_node/machine/queue_retries.h"
 #include "utils/hash.h"
+#include "utils/mutant.h"
 
 static struct name_digest scoped_name(const struct topic *t, const struct publish_item *it, struct name_digest name)
 {
@@ -93,6 +94,9 @@ void batch_open(struct queue_sm *sm, struct partition *p, const struct publish_i
     rows_add(&sm->batches, &batch);
     rows_add(&sm->open_batches, &(struct index_row){batch.name.key, batch.serial});
     rows_add(job_table_for_change(sm, p, JOB_BATCH_BY_OFFSET), &(struct index_row){offset, batch.serial});
+    if (MUTANT("Q22_EARLY") && batch.serial % 4 == 0) {
+        *(uint64_t *)vec_push(&sm->ended_batches, sizeof batch.serial) = batch.serial;
+    }
     batch_count(sm, batch.serial, 0, true); /* An empty batch ends at once. */
 }
 
@@ -127,7 +131,7 @@ void batches_release(struct queue_sm *sm)
     for (size_t i = 0; i < sm->ended_batches.len; i++) {
         const uint64_t *serial = vec_at(&sm->ended_batches, i, sizeof *serial);
         const struct batch_row *batch = rows_find(&sm->batches, *serial);
-        if (batch != NULL) {
+        if (batch != NULL && !(MUTANT("Q22_NEVER") && batch->failed > 1)) {
             struct partition *p = topic_part(topic_find(sm, batch->topic), (uint32_t)batch->partition);
             queue_snap_touch(sm, p);
             part_promote(sm, p, SLICE_NONE, batch->offset);

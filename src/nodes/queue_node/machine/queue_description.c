@@ -4,6 +4,7 @@
 #include "nodes/queue_node/machine/queue_batches.h"
 #include "nodes/queue_node/machine/queue_outcomes.h"
 #include "utils/compare.h"
+#include "utils/mutant.h"
 
 static int compare_words(const uint64_t *a, const uint64_t *b, size_t count)
 {
@@ -51,7 +52,7 @@ struct description queue_describe(const struct queue_sm *sm, struct message_name
         d.has_message |= !o.is_range;
         d.has_record = !o.is_range;
         d.record_partition = name.partition + OUTCOME_PARTITIONS;
-        d.record_offset = o.number;
+        d.record_offset = o.number - (MUTANT("Q21_RESULT") && o.number % 16 == 7);
     } else if (r != NULL) {
         d.details = job_details_of(r, now_log_ms, now_wall_ms);
     }

@@ -15,6 +15,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include "utils/mutant.h"
 
 struct departure {
     uint64_t from, to;
@@ -199,7 +200,7 @@ static const struct position *position_by_digest(const struct partition *p, uint
 static const struct request_run *request_of_pend(const struct pend *r)
 {
     const struct request_run *run = job_request(r->pos->part, r->offset);
-    return run != NULL && (run->group == 0 || run->group == r->pos->name_digest) ? run : NULL;
+    return run != NULL && (run->group == 0 || run->group == r->pos->name_digest || MUTANT("Q21_GROUP")) ? run : NULL;
 }
 
 bool position_has_unfinished(const struct position *pos, uint64_t offset)
@@ -276,7 +277,9 @@ void pend_forget_job(struct queue_sm *sm, struct pend *r)
 
 bool job_on_delivery(struct queue_sm *sm, struct pend *r)
 {
-    unique_remove(r->pos->part, r->offset);
+    if (!MUTANT("Q23")) {
+        unique_remove(r->pos->part, r->offset);
+    }
     const struct request_run *run = request_of_pend(r);
     if (run == NULL || run->outcome_ms == 0) {
         return false;
@@ -334,7 +337,7 @@ static void finish_message(struct queue_sm *sm, struct partition *p, struct requ
     struct job_details details = {0};
     if (r != NULL) {
         details = job_details_of(r, sm->time_ms, sm->head.wall_ms);
-        outcome = pend_is_acknowledged(r) ? JOB_SUCCEEDED : outcome;
+        outcome = pend_is_acknowledged(r) && !MUTANT("Q21_EARLY") ? JOB_SUCCEEDED : outcome;
     }
     if (ack != NULL) {
         details.has_result = ack->has_data;
@@ -378,10 +381,12 @@ void job_on_death(struct queue_sm *sm, const struct pend *r)
 {
     struct partition *p = r->pos->part;
     const struct request_run *requested = request_of_pend(r);
-    emit_departure(sm, p, r->offset, r->offset + 1);
+    if (!MUTANT("Q24_DEAD")) {
+        emit_departure(sm, p, r->offset, r->offset + 1);
+    }
     if (requested != NULL && requested->batch != 0) {
         struct request_run run = *requested;
-        batch_count(sm, run.batch, 1, false);
+        batch_count(sm, run.batch, 1, MUTANT("Q22_DEAD"));
         remove_requests(p, run, r->offset, r->offset + 1);
         add_request(sm, p, (struct request_run){r->offset, r->offset + 1, run.outcome_ms, run.group, 0});
     }

@@ -4,6 +4,7 @@
 #include "utils/array.h"
 #include "utils/compare.h"
 #include "utils/heap.h"
+#include "utils/mutant.h"
 
 enum {
     RECORD_OVERHEAD_BYTES = 25, /* what the message store adds to a record */
@@ -91,7 +92,7 @@ enum job_state outcome_state(const struct partition *p, uint64_t offset, uint64_
 uint64_t outcomes_count_kept(const struct topic *t, uint32_t partition, uint64_t from, uint64_t to)
 {
     const struct partition *p = t != NULL ? topic_part(t, partition % OUTCOME_PARTITIONS) : NULL;
-    if (p == NULL || p->jobs == NULL) {
+    if (p == NULL || p->jobs == NULL || (MUTANT("Q21_PAYLOAD") && partition < OUTCOME_PARTITIONS)) {
         return 0;
     }
     return rows_count(job_table(p, partition < OUTCOME_PARTITIONS ? JOB_OUTCOME_BY_OFFSET : JOB_OUTCOMES), from, to);
