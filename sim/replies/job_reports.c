@@ -289,6 +289,12 @@ void report_check_waiting(struct job_history *h, const struct job_wait *w)
     uint64_t over_us, now_us = e->sim->now_us;
     /* A reply that travels in tiny pieces needs a round trip for every few of them. */
     uint64_t patience_us = e->sim->r->reached[BOUND_WHOLE_REPLY_BYTES] > 0 ? PATIENCE_US : PROMPT_US;
+    /* A node that meets a deleted topic looks up all topics of the wait again, one after another. */
+    for (uint32_t i = 0; i < w->count && h->has_deleted; i++) {
+        if (history_has_operation(h, w->jobs[i], OPERATION_DELETE, w->jobs[i]->sent_us, NEVER_US)) {
+            patience_us = max_u64(patience_us, SECOND);
+        }
+    }
     if (!episode_healthy(e) || now_us < w->sent_us + patience_us) {
         return;
     }
