@@ -4,10 +4,12 @@ import { hitRatioOf } from './cache.js';
 import { chartsOf, readingOf, totalOf } from './charts.js';
 import { databaseUsage } from './database_usage.js';
 import { h, s } from './dom.js';
-import { count, duration, figure, inUnit, partialCount, partialValue, plural, unknown } from './format.js';
+import { count, duration, figure, inUnit, nameOf, partialCount, partialValue, plural, unknown } from './format.js';
 import { boxClassOf, brokenLinks, isCurrent, isLive, stateOf, summaryOf } from './health.js';
 import { nodeTable } from './node_table.js';
 import { arrowHead, GAP, layout, nodeBox, arrowBetween, WIDE } from './ring.js';
+import { topicLink } from './topic_names.js';
+import { topicRows } from './topic_rows.js';
 import { absent } from './empty_states.js';
 
 /** @typedef {import('./types').ClusterView} ClusterView */
@@ -217,14 +219,32 @@ function waiting(jobs) {
 }
 
 /**
+ * Returns the figures of retrying and failed jobs, and a line with links to the topics that have most of them.
+ * @param {import('./types').Views} views
+ */
+function failures({ queues, jobs }) {
+  const { rows, truncated } = queues ? topicRows(queues) : { rows: [], truncated: true };
+  const topics = rows.map(({ topic, groups }) => ({ topic, retrying: groups.reduce((sum, one) => sum + one.retrying, 0), failed: groups.reduce((sum, one) => sum + one.dead, 0) }));
+  const figures = /** @type {const} */ (['retrying', 'failed']).map((state) => {
+    const total = topics.reduce((sum, one) => sum + one[state], jobs?.totals[state] ?? 0);
+    const isComplete = !truncated && !queues?.unseen && rows.every(({ exact }) => exact.groups) && jobs?.restricted === false && !jobs.unseen && (jobs.totals.incomplete[state] ?? 'unrecorded') === 'unrecorded';
+    return figure(`jobs ${state}`, partialCount(total, isComplete), !total ? '' : state === 'failed' ? 'bad' : 'warn');
+  });
+  const worst = topics.filter(({ retrying, failed }) => retrying + failed > 0).sort((a, b) => b.failed - a.failed || b.retrying - a.retrying).slice(0, 5);
+  const entries = worst.map(({ topic, retrying, failed }) => h('span', null, h('a', { href: topicLink(topic) }, nameOf(topic)), `: ${count(failed)} failed, ${count(retrying)} retrying`));
+  return { figures, line: h('p', { class: 'failing', hidden: entries.length === 0 }, entries) };
+}
+
+/**
  * Renders the Cluster tab.
  * @param {import('./types').Views} views
  * @param {number} width
  */
-export function cluster({ cluster: view, locks, jobs, cache, databases }, width) {
+export function cluster({ cluster: view, locks, queues, jobs, cache, databases }, width) {
   if (!view) {
     return [absent('cluster', 'the nodes'), ...(databases ? databaseUsage() : [])];
   }
+  const failing = failures({ queues, jobs });
   return [
     h(
       'dl',
@@ -232,8 +252,10 @@ export function cluster({ cluster: view, locks, jobs, cache, databases }, width)
       figure('requests per second', requestRate()),
       figure('locks held', locks && partialCount(locks.held, locks.unseen === 0)),
       figure('messages and jobs waiting', waiting(jobs)),
+      failing.figures,
       figure('cache hit ratio', cache && hitRatioOf(cache)),
     ),
+    failing.line,
     h(
       'div',
       { class: 'bar' },

@@ -2,7 +2,7 @@
  * The console's entry point. The page is driven by one event stream, and each tab is a function from the latest views
  * (the JSON documents that the node sends) to DOM elements.
  */
-import { listen } from './actions.js';
+import { listen, noteButtons } from './actions.js';
 import { browser } from './key_browser.js';
 import { messagePeek } from './message_peek.js';
 import { connections } from './connections.js';
@@ -14,6 +14,7 @@ import { remember } from './chart_history.js';
 import { addShortcuts, listenToKeys } from './shortcuts.js';
 import { begin, link, onChange, views } from './event_stream.js';
 import { isHealthy } from './health.js';
+import { jobLinks } from './job_search.js';
 import { locks, noteDeadlock } from './locks.js';
 import { hasPassword } from './request.js';
 import { queues } from './queues.js';
@@ -90,7 +91,9 @@ function draw() {
     }
   }
   refill(panel, [h('h2', { class: 'unseen' }, TABS[tab]), ...RENDERERS[tab](views, Math.max(NARROWEST, panel.clientWidth))]);
+  refill(byId('found'), jobLinks());
   attachMessageLayer(panel);
+  noteButtons();
 }
 
 onChange((view) => {

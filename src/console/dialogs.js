@@ -18,7 +18,7 @@ import { problemOf, send } from './request.js';
 export function confirmAction({ title, text, button, field }) {
   const input = field && h('input', { name: 'field', value: field.value, required: true, maxlength: 256, autocomplete: 'off' });
   // Cancel must not be a submit button, because Enter in the text field activates the first submit button.
-  const cancel = h('button', { type: 'button', autofocus: !field }, 'Cancel');
+  const cancel = h('button', { type: 'button', autofocus: !field }, 'Go back');
   const dialog = /** @type {HTMLDialogElement} */ (
     h(
       'dialog',

@@ -1,74 +1,58 @@
 /**
- * Searches locks by name on the server. The event stream carries only 100 locks, so the search field finds the others
- * through GET /locks.
+ * Searches locks by name and by owner on the server. The event stream carries only 100 locks, and 20 owners of each, so
+ * the search field finds the others through GET /locks.
  */
 import { views } from './event_stream.js';
-import { inPath, send } from './request.js';
+import { fetchBody, Pager, ReadError } from './pager.js';
+import { inPath } from './request.js';
+import { inDatabase } from './topic_names.js';
 
 /** @typedef {import('./types').Resource} Resource */
 
-const REFRESH_MS = 2000; // the search is repeated at this interval, because locks change
 const MOST = 100;
-
-let searchText = '';
-let searchedAt = 0;
-/** @type {Resource[]} */
-let found = [];
+const REFRESH_MS = 2000;
+const REST_FACTOR = 10; // A search of millions of locks is repeated only after this multiple of its duration.
 
 /**
- * Returns a glob pattern that matches any name containing the text, with special characters escaped.
+ * Returns a glob pattern that matches any name containing the text, in either case.
  * @param {string} text
  */
-const patternOf = (text) => `*${text.replace(/[\\*?[\]]/g, '\\$&')}*`;
+const patternOf = (text) => `*${text.replace(/[\\*?[\]]/g, '\\$&').replace(/[a-z]/gi, (letter) => `[${letter.toLowerCase()}${letter.toUpperCase()}]`)}*`;
 
 /**
- * Converts a row of GET /locks, which has only the first holder and the numbers of holders and waiters.
- * @param {Record<string, unknown>} row
+ * Converts a row of GET /locks, which has only one holder and the numbers of holders and waiters.
+ * @type {(db: number, row: Record<string, unknown>) => Resource}
  */
-function resourceOf({ resource, state, token, owner, holders, waiters }) {
-  const further = Number(holders) - 1;
-  return /** @type {Resource} */ ({ resource, mode: state, token, holders: holders ? [{ owner, further }] : [], waiters: [], waiting: waiters });
-}
+const resourceOf = (db, { resource, state, token, owner, holders, waiters }) =>
+  /** @type {Resource} */ ({ resource: inDatabase(db, /** @type {import('./types').Name} */ (resource)), mode: state, token, holders: holders ? [{ owner, further: Number(holders) - 1 }] : [], waiters: [], waiting: waiters });
 
-/**
- * Returns the matching locks of a database, with the prefix that they have in the event stream.
- * @param {number} db
- * @param {string} text
- */
-async function searchIn(db, text) {
-  const { ok, body } = await send({ method: 'GET', path: `/locks?match=${inPath(patternOf(text))}&count=${MOST}&db=${db}` });
-  const locks = ok ? /** @type {Record<string, unknown>[]} */ (body.locks).map(resourceOf) : [];
-  return db === 0 ? locks : locks.flatMap((lock) => (typeof lock.resource === 'string' ? [{ ...lock, resource: `{db#${db}}${lock.resource}` }] : []));
-}
-
-/**
- * Runs the search, and stores the result unless the search text has changed in the meantime. A failed search
- * discards the previous result, whose holders may have changed.
- * @param {string} text
- */
-async function search(text) {
-  const results = [];
-  for (const { db } of views.databases?.databases ?? [{ db: 0 }]) {
-    results.push(...(await searchIn(db, text)));
-    if (text !== searchText) {
-      return;
+/** @type {Pager<string, {locks: Resource[], tookMs: number}>} */
+const search = new Pager('lock-search', async (text, isWanted) => {
+  const [began, locks] = [Date.now(), /** @type {Resource[]} */ ([])];
+  for (const { db } of views.databases?.databases ?? Array.from({ length: 16 }, (_, number) => ({ db: number }))) {
+    for (const field of ['match', 'owner']) {
+      for (let cursor = ''; cursor !== '0' && locks.length < MOST && isWanted();) {
+        const page = await fetchBody({ method: 'GET', path: `/locks?${field}=${inPath(patternOf(text))}&count=${MOST}&db=${db}&cursor=${cursor || 0}` })
+          .catch((error) => (error instanceof ReadError && error.code === 'NOPERM' ? { locks: [], cursor: '0' } : Promise.reject(error)));
+        locks.push(.../** @type {Record<string, unknown>[]} */ (page.locks).map((row) => resourceOf(db, row)));
+        cursor = String(page.cursor);
+      }
     }
   }
-  [found, searchedAt] = [results, Date.now()];
-}
+  return { content: { locks, tookMs: Date.now() - began }, next: null };
+});
 
 /**
- * Returns the latest results for the text, and starts a search in the background if one is due. New results appear at
- * the next redraw, which happens within a second.
+ * Returns the latest results for the text, and a note if they are incomplete. It starts a search if one is due.
  * @param {string} text
  */
 export function searchLocks(text) {
-  if (text !== searchText) {
-    [searchText, searchedAt, found] = [text, 0, []];
+  if (!text) {
+    search.close();
+  } else if (text !== search.positions[0]) {
+    search.start(text);
   }
-  if (text && Date.now() - searchedAt > REFRESH_MS) {
-    searchedAt = Infinity; // No refresh begins until this search has ended.
-    search(text);
-  }
-  return found;
+  search.keepFresh(Math.max(REFRESH_MS, REST_FACTOR * (search.page?.content.tookMs ?? 0)));
+  const note = text && search.body('all locks', ({ locks }) => locks.length >= MOST && 'More locks may match.');
+  return { found: search.page?.content.locks ?? [], note };
 }

@@ -1,10 +1,12 @@
 /** The Locks tab: holders, waiters, the wait-for graph and deadlocks. */
-import { act, on } from './actions.js';
+import { change, on } from './actions.js';
 import { confirmAction, sendAndNotify } from './dialogs.js';
 import { chartsOf } from './charts.js';
 import { h } from './dom.js';
 import { clock, count, duration, figure, nameOf, partialCount, plural, textOf } from './format.js';
 import { searchLocks } from './lock_search.js';
+import { may } from './permissions.js';
+import { withoutPrefix } from './topic_names.js';
 import { graph, onCycle, waitsOf } from './wait_graph.js';
 import { views } from './event_stream.js';
 import { isWanted, searchField, wantedText } from './search.js';
@@ -47,21 +49,29 @@ export function noteDeadlock(event) {
   refused = refused.slice(0, 3);
 }
 
-on('force', async (resource) => {
-  const name = /** @type {import('./types').Name} */ (resource);
+on('force', async (lock) => {
+  const { resource, token, owners } = /** @type {{resource: import('./types').Name, token: string, owners: string}} */ (lock);
+  const { db, name } = withoutPrefix(resource);
   const reason = await confirmAction({
     title: 'Force the release of this lock?',
     text: [
-      h('span', null, 'Every holder of ', nameOf(name), ' loses it immediately, and the next waiter acquires it. The holders keep running, and only resources that check fencing tokens will reject them.'),
+      h('span', null, 'Every holder of ', nameOf(resource), ' loses it immediately, and the next waiter acquires it. The holders keep running, and only resources that check fencing tokens will reject them.'),
+      h('span', null, 'It is held by ', nameOf(owners), `, and its token is ${token}. If it is granted to anyone else meanwhile, nothing is released.`),
       'Your user name and the reason are written to the log.',
     ],
     button: 'Release lock',
     field: { label: 'Reason', value: '' },
   });
   if (reason !== null) {
-    await sendAndNotify({ method: 'POST', path: '/lock/force', body: { resource_id: name, reason } }, ({ freed }) => `Released ${plural(Number(freed), 'holder')}.`);
+    await sendAndNotify({ method: 'POST', path: `/lock/force?db=${db}`, body: { resource_id: name, reason, fencing_token: token } }, ({ freed }) => `Released ${plural(Number(freed), 'holder')}.`);
   }
 });
+
+/** @param {import('./types').Resource} lock */
+function forceButton({ resource, token, holders }) {
+  const owners = holders.map(({ owner, further }) => textOf(owner) + (further ? ` and ${count(further)} more` : '')).join(', ');
+  return h('button', { type: 'button', class: 'small danger', 'aria-label': `Force release ${textOf(resource)}`, 'aria-haspopup': 'dialog', ...change('force', { resource, token, owners }) }, 'Force release…');
+}
 
 /** @param {import('./types').Resource} lock */
 const row = (lock) =>
@@ -73,7 +83,7 @@ const row = (lock) =>
     h('td', { class: 'n', 'data-of': 'Token' }, lock.token),
     h('td', { 'data-of': 'Held by' }, h('ul', null, lock.holders.map(({ owner, ttl_ms: ttl, further }) => h('li', null, nameOf(owner), ' ', h('small', null, ttl ? `${duration(ttl)} left` : further ? `and ${count(further)} more` : ''))))),
     h('td', { 'data-of': 'Waiting' }, lock.waiting ? count(lock.waiting) : lock.waiters.length > 0 && h('ol', null, lock.waiters.map(({ owner, mode, waited_ms: waited }) => h('li', null, nameOf(owner), ' ', h('small', null, `${mode.toLowerCase()}, for ${duration(waited)}`))))),
-    h('td', { class: 'n' }, lock.holders.length > 0 && h('button', { type: 'button', class: 'small danger', 'aria-label': `Force release ${textOf(lock.resource)}`, ...act('force', lock.resource) }, 'Force release…')),
+    h('td', { class: 'n' }, lock.holders.length > 0 && may('LOCK.FORCE', lock.resource) && forceButton(lock)),
   );
 
 /** @param {import('./types').Resource[]} resources */
@@ -90,13 +100,15 @@ const table = (resources) =>
   );
 
 /**
- * Returns the locks that match the search field, including matches from the server if the view is truncated.
+ * Renders the locks that match the search field, including those that only the server finds.
  * @param {import('./types').LocksView} view
  */
-function wantedOf({ resources, more }) {
+function wantedOf({ resources }) {
   const here = resources.filter((lock) => isWanted([lock.resource, ...[...lock.holders, ...lock.waiters].map(({ owner }) => owner)].map(textOf)));
-  const names = new Set(here.map(({ resource }) => textOf(resource)));
-  return [...here, ...(more > 0 ? searchLocks(wantedText()).filter(({ resource }) => !names.has(textOf(resource))) : [])];
+  const { found, note } = searchLocks(wantedText());
+  const all = [...here, ...found];
+  const names = all.map(({ resource }) => textOf(resource));
+  return [table(all.filter((_, at) => names.indexOf(names[at]) === at)), note];
 }
 
 /**
@@ -147,8 +159,8 @@ export function locks({ locks: view }, width) {
     waits.length > 0 && graph(waits, width),
     h('h2', null, 'Locks'),
     searchField('a lock or an owner', view.resources.length + view.more),
-    table(wantedOf(view)),
-    view.more > 0 && h('p', { class: 'hint' }, `${count(view.more)} more locks are held. Search for them by name above, or list all with GET /locks.`),
+    ...wantedOf(view),
+    view.more > 0 && h('p', { class: 'hint' }, `${count(view.more)} more locks are held. Search for them by name or owner above, or list all with GET /locks.`),
     h('h2', null, 'Recent activity'),
     chartsOf('locks', ['Acquire latency', 'Grants and releases', 'Locks lost']),
   ].filter((part) => part instanceof Node);

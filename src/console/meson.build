@@ -12,4 +12,4 @@ console_files = [console_boards, files('index.html', 'icon.svg', 'console.css', 
   files('browse.css', 'connections.js', 'key_browser.js', 'key_pages.js', 'key_reads.js', 'message_peek.js', 'pager.js',
   'database_usage.js', 'values.js'),
   files('topic_actions.js', 'topic_messages.js', 'topic_names.js', 'topic_page.js', 'topic_rows.js', 'topic_schedules.js',
-  'topic_tasks.js')]
+  'job_details.js', 'job_search.js', 'permissions.js')]

@@ -1,4 +1,4 @@
-/** The Messages tab: shows the stored messages of a partition without consuming them, and can delete one. */
+/** The Messages tab: shows the stored messages of a partition without consuming them, and can cancel one. */
 import { on } from './actions.js';
 import { h } from './dom.js';
 import { dateTime, figure, plural, textOf } from './format.js';
@@ -85,7 +85,7 @@ function messageList({ topic, canDelete, partition, messages }) {
     return emptyNote(partition?.messages === 0 ? 'This partition has no messages.' : `There are no messages from this offset on. The next one will have offset ${partition?.end}.`);
   }
   /** @param {Name} id */
-  const actions = (id) => (canDelete ? [actionButton('deleteMessage', { topic, id }, 'messages-refresh')] : []);
+  const actions = (id) => (canDelete ? [actionButton('cancel', { topic, id }, 'messages-refresh')] : []);
   const rows = messages.map(({ id, offset, time, key, headers, payload }) => [offset, time, key && valueCell(key), fieldList(headers), 'pairs' in payload ? fieldList(payload) : valueCell(payload), ...actions(id)]);
   return [
     h('dl', { class: 'figures' }, figure('stored messages', partition.messages), figure('first offset', partition.start), figure('next offset', partition.end)),

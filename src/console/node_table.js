@@ -23,6 +23,18 @@ function state(node) {
   return [h('b', { class: STATE_CLASSES[now] }, now), detail && h('small', null, ` ${detail}`)];
 }
 
+/**
+ * Renders what a node serves now, which may be less than its type says.
+ * @param {Member} node
+ */
+function services(node) {
+  const [now, all] = [stateOf(node), node.serves.length === 3 ? 'locks, queues, cache' : node.serves.join(', ')];
+  if (now === 'down' || (isLive() && node.self && !views.cluster?.quorum)) {
+    return h('span', { class: 'bad' }, now === 'down' ? 'nothing' : 'nothing without a quorum');
+  }
+  return views.cluster?.quorum && now !== 'unknown' && reportOf(node.name)?.ready ? all : unknown();
+}
+
 /** @param {Member} node */
 function row(node) {
   /** @type {Partial<import('./types').NodeReport>} */
@@ -35,7 +47,7 @@ function row(node) {
     ['Memory', size(facts.memory_bytes)],
     ['Log on disk', size(facts.log_bytes)],
     ['Disk free', facts.disk_low ? h('b', { class: 'bad' }, size(facts.disk_free_bytes), ', full') : size(facts.disk_free_bytes)],
-    ['Serves', node.serves.length === 3 ? 'locks, queues, cache' : node.serves.join(', ')],
+    ['Serves', services(node)],
     ['Redis clients', node.host ? (node.resp_port ? `${node.host}:${node.resp_port}` : '') : unknown()],
     ['HTTP', node.host ? node.http_port > 0 && h('a', { href: `${originOf(node)}/` }, `${node.host}:${node.http_port}`) : unknown()],
   ];

@@ -7,7 +7,7 @@ import { count, duration, figure, nameOf, partialCount, plural, textOf, unknown 
 import { isLibraryStream, jobQueues } from './job_queues.js';
 import { isWanted, searchField, wantedText } from './search.js';
 import { openTab } from './tabs.js';
-import { linkedTopic, topicLink } from './topic_names.js';
+import { linked, topicLink, topicOfId, withoutPrefix } from './topic_names.js';
 import { topicPage } from './topic_page.js';
 import { topicRows } from './topic_rows.js';
 
@@ -76,7 +76,7 @@ const heading = (column) =>
 /** @param {Row[]} all */
 function topicTable(all) {
   const [value, sign] = [COLUMNS[shown.column]?.[0], shown.descending ? -1 : 1];
-  const rows = all.filter(({ text, groups }) => isWanted([text, ...groups.map(({ group }) => textOf(group))]));
+  const rows = all.filter(({ topic, text, groups }) => withoutPrefix(topic).name === topicOfId(wantedText().trim()) || isWanted([text, ...groups.map(({ group }) => textOf(group))]));
   if (rows.length === 0) {
     return [h('p', { class: 'hint' }, 'No listed topic matches.')];
   }
@@ -132,11 +132,11 @@ function topics({ queues: view, jobs, metrics }) {
  * @param {import('./types').Views} now
  */
 export function queues(now) {
-  const topic = linkedTopic();
+  const { topic } = linked();
   if (topic) {
     return topicPage(topic);
   }
-  const search = searchField('a queue, topic or consumer group', now.queues?.truncated_reports ? Infinity : (now.queues?.topics.length ?? 0) + (now.jobs?.queues.length ?? 0));
+  const search = now.queues?.topics.length || now.jobs?.queues.length ? searchField('a queue, topic, consumer group or job ID', Infinity) : null;
   const jobs = jobQueues(now.jobs);
   return [...(search instanceof Node ? [search] : []), ...jobs, h('section', { id: 'topics-and-streams', 'data-key': 'topics', 'aria-label': 'Topics and streams' }, jobs.length > 0 && h('h2', null, 'Topics and streams'), topics(now))];
 }

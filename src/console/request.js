@@ -58,18 +58,24 @@ export function fetchFromNode(path, { headers, signal, ...options } = {}) {
 }
 
 /**
+ * Keeps the digits of an integer that JavaScript would round, in browsers that can.
+ * @type {(key: string, value: unknown, context?: {source?: string}) => unknown}
+ */
+const keepDigits = (_, value, context) => (Number.isInteger(value) && !Number.isSafeInteger(value) && context?.source ? Reflect.get(JSON, 'rawJSON')(context.source) : value);
+
+/**
  * Sends a request and parses its JSON response. It never rejects: a network or parse error gives status 0.
  * @param {import('./types').Request} request
  * @returns {Promise<import('./types').Answer>}
  */
-export async function send({ method, path, body, binary }) {
+export async function send({ method, path, body, binary, exact }) {
   try {
     const answer = await fetchFromNode(path, { method, headers: method === 'POST' ? { 'Content-Type': 'application/json' } : {}, body: body && JSON.stringify(body) });
     if (binary && answer.ok) {
       return { ok: true, status: answer.status, body: { bytes: new Uint8Array(await answer.arrayBuffer()) } };
     }
     const text = await answer.text();
-    return { ok: answer.ok, status: answer.status, body: text ? JSON.parse(text) : {} };
+    return { ok: answer.ok, status: answer.status, body: text ? JSON.parse(text, exact ? keepDigits : undefined) : {} };
   } catch (error) {
     return { ok: false, status: 0, body: { error: `no answer: ${error instanceof Error ? error.message : error}` } };
   }

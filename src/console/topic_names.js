@@ -1,5 +1,5 @@
 /**
- * Converts the stored name of a topic, such as {db#3}mail, into links, requests and the names of its schedules and keys.
+ * Converts the stored name of a topic, such as {db#3}mail, into links, requests and the name of its schedules' store.
  * Names may be binary, so they are taken apart as byte strings, which have one character for each byte.
  */
 import { fetchBody } from './pager.js';
@@ -29,16 +29,23 @@ function split(stored) {
   return { prefix, db, bytes };
 }
 
-/**
- * Returns the URL fragment of a topic's page.
- * @param {Name} stored
- */
-export const topicLink = (stored) => `#queues/${inPath(stored).split('&')[0]}`;
+/** @type {(db: number, name: Name) => Name} Returns the stored form of a name in a database. */
+export const inDatabase = (db, name) => (db ? fromBytes(`{db#${db}}${toBytes(name)}`) : name);
 
-/** Returns the topic that the URL names, or null. */
-export function linkedTopic() {
-  const encoded = /^#queues\/(.+)/.exec(location.hash)?.[1];
-  return encoded ? fromBytes(encoded.replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)))) : null;
+/** @type {(stored: Name) => {db: string, name: Name}} Returns the database of a stored name, and the name in there. */
+export const withoutPrefix = (stored) => ({ db: split(stored).db, name: fromBytes(split(stored).bytes) });
+
+/** @type {(id: string) => string} Returns the topic in a message ID, or '' for any other text. */
+export const topicOfId = (id) => /^(.+):\d+:\d+$/s.exec(id)?.[1] ?? '';
+
+/** @type {(stored: Name, id?: Name) => string} Returns the URL fragment of a topic's page, or of one of its messages. */
+export const topicLink = (stored, id) => `#queues/${inPath(stored).split('&')[0]}${id ? `/${toBytes(id).split(':').slice(-2).join(':')}` : ''}`;
+
+/** Returns the topic and the ID of the message that the URL names. Either may be undefined. */
+export function linked() {
+  const [, encoded, place] = /^#queues\/(.+?)(?:\/(\d+:\d+))?$/.exec(location.hash) ?? [];
+  const topic = encoded ? fromBytes(encoded.replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)))) : undefined;
+  return { topic, id: topic && place ? fromBytes(`${split(topic).bytes}:${place}`) : undefined };
 }
 
 /**
@@ -89,24 +96,11 @@ export function scheduleStore(stored) {
 }
 
 /**
- * Returns the database and the name of one of the keys in which a topic's tasks keep their records.
- * @param {Name} stored
- * @param {string} suffix
- */
-export function taskKey(stored, suffix) {
-  const { db, bytes } = split(stored);
-  return { db: Number(db), key: /** @type {const} */ ({ encoding: 'base64', data: btoa(`${HASH_TAG.test(bytes) ? bytes : `{${bytes}}`}:task:${suffix}`) }) };
-}
-
-/** @type {(stored: Name, place: string) => Name} Returns the ID of the message at a place such as ":0:17". */
-export const messageId = (stored, place) => fromBytes(split(stored).bytes + place);
-
-/**
- * Returns the topic whose schedules or results of call() are stored under this name, or null for any other name.
+ * Returns the topic whose schedules are stored under this name, or null for any other name.
  * @param {Name} stored
  */
 export function ownerOf(stored) {
   const { prefix, bytes } = split(stored);
-  const match = /^(.+):schedules\{\1\}$/s.exec(bytes) ?? /^(?=.*[{}])(.+):schedules\d*$/s.exec(bytes) ?? /^(.+):results:[0-9a-f]{32}$/s.exec(bytes);
+  const match = /^(.+):schedules\{\1\}$/s.exec(bytes) ?? /^(?=.*[{}])(.+):schedules\d*$/s.exec(bytes);
   return match && fromBytes(prefix + match[1]);
 }

@@ -6,9 +6,8 @@ import { bytes, count, dateTime, duration, exactDuration, nameOf, plural, textOf
 import { emptyNote, fields, isClusterInDoubt, Pager, table, whileDisconnected } from './pager.js';
 import { actionButton } from './topic_actions.js';
 import { messageList, messages } from './topic_messages.js';
-import { linkedTopic, ownerOf, readTopic, topicLink } from './topic_names.js';
+import { linked, ownerOf, readTopic, topicLink } from './topic_names.js';
 import { scheduleList, schedules } from './topic_schedules.js';
-import { finishedIds } from './topic_tasks.js';
 
 /** @typedef {import('./types').Name} Name */
 /** @typedef {import('./types').TopicInfo} TopicInfo */
@@ -27,13 +26,13 @@ const workers = new Pager('workers', async ({ topic, group }) => ({ content: /**
 let chosenName = '';
 
 function forget() {
-  [info, workers, messages, schedules, finishedIds].forEach((pager) => pager.close());
+  [info, workers, messages, schedules].forEach((pager) => pager.close());
   chosenName = fields.message = '';
 }
 
 on('choose-group', (name) => (chosenName = String(name)));
 on('topic-changed', () => [info, workers, messages].forEach((pager) => pager.positions.length > 0 && pager.read()));
-addEventListener('hashchange', () => (linkedTopic() ? scrollTo(0, 0) : forget()));
+addEventListener('hashchange', () => (linked().topic ? scrollTo(0, 0) : forget()));
 
 /**
  * Adds up each consumer group's positions in the partitions. Every position shows the whole of a limit.
@@ -132,18 +131,25 @@ const section = (title, group, ...children) => h('section', { 'data-key': title 
 function sections(topic, content) {
   const [groups, isQueue, parts] = [groupsOf(content), content.kind === 'queue', content.partition_list];
   const chosen = groups.find(({ group }) => textOf(group) === chosenName) ?? groups.find(({ dead }) => dead) ?? groups.at(0);
+  const hasDetails = isQueue && !linked().id;
   chosenName = textOf(chosen?.group);
   return [
     h('p', { class: 'hint' }, isQueue ? `${options(content)}.` : `A stream with ${plural(content.messages, 'entry', 'entries')}.`),
     isClusterInDoubt() && h('p', { class: 'warn', 'data-key': 'doubt' }, 'The cluster is not fully reachable, so these figures may be out of date.'),
-    section('Consumer groups', undefined, chosen ? table('Consumer groups', ['Group', 'Ready', 'In flight', 'Delayed', 'Retrying', 'Dead', 'Longest wait', 'Limits', 'Action'], groups.map((group) => groupCells(topic, group, isQueue))) : emptyNote('No consumer group has read from it.')),
-    isQueue && chosen && section('Workers', chosen, workerList(topic, chosen.group)),
-    isQueue && section('Schedules', undefined, scheduleList(topic)),
+    section('Consumer groups', undefined, chosen ? table('Consumer groups', ['Group', 'Ready', 'In flight', 'Delayed', 'Retrying', 'Dead', 'Longest wait', 'Limits', 'Action'], groups.map((group) => groupCells(topic, group, isQueue))) : h('div', { class: 'bar' }, emptyNote('No consumer group has read from it.'), isQueue && actionButton('pauseNew', { topic }))),
+    hasDetails && chosen && section('Workers', chosen, workerList(topic, chosen.group)),
+    hasDetails && section('Schedules', undefined, scheduleList(topic)),
     section('Messages', chosen, !isQueue && h('p', { class: 'hint' }, 'Peek shows all stored messages.'),
-      Boolean(isQueue || chosen?.dead) && messageList(topic, chosen, { isQueue, counts: countsOf(chosen, content), countedAt: info.readAt })),
+      Boolean(isQueue || chosen?.dead) && messageList(topic, chosen, { isQueue, counts: countsOf(chosen, content), ends: parts.map(({ end }) => end) })),
     h('details', { 'data-key': 'partitions' }, h('summary', null, plural(parts.length, 'partition')), table('Partitions', ['Partition', 'Leader', 'Stored', 'Ready / in flight'], parts.map(partitionCells))),
   ];
 }
+
+/** @type {(topic: Name, content: TopicInfo) => import('./types').Child[]} */
+const topicButtons = (topic, { id, kind, partition_list: parts }) => [
+  kind === 'queue' && actionButton('purge', { topic, seen: { before: parts.map(({ end }) => end) } }),
+  actionButton('deleteTopic', { topic, seen: { id } }),
+];
 
 /**
  * Renders the page. The topic can be deleted only while all its partitions answer, and if it is not a library's own.
@@ -164,7 +170,7 @@ export function topicPage(topic) {
     h('div', { class: 'topic', 'data-key': topicLink(topic) },
       h('a', { href: '#queues' }, '← All topics'),
       h('div', { class: 'bar' }, h('h2', null, nameOf(topic)),
-        h('span', { class: 'buttons' }, h('button', { type: 'button', class: 'small', ...act('peek', topic) }, 'Peek'), info.page && !owner && !isClusterInDoubt() && actionButton('deleteTopic', { topic }))),
-      owner ? h('p', null, 'This stores the schedules or results of ', h('a', { href: topicLink(owner) }, nameOf(owner)), '.') : info.body('the topic', (content) => sections(topic, content))),
+        h('span', { class: 'buttons' }, h('button', { type: 'button', class: 'small', ...act('peek', topic) }, 'Peek'), info.page && !owner && !isClusterInDoubt() && topicButtons(topic, info.page.content))),
+      owner ? h('p', null, 'This stores the schedules of ', h('a', { href: topicLink(owner) }, nameOf(owner)), '.') : info.body('the topic', (content) => sections(topic, content))),
   ];
 }

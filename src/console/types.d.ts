@@ -146,6 +146,7 @@ export type GroupPosition = { group: Name; next: string; paused: boolean; limite
 
 /** The reply of GET /topic. */
 export type TopicInfo = Record<'messages' | 'max_deliver' | 'visibility_ms' | 'retention_bytes' | 'max_age_ms' | 'backoff_ms' | 'backoff_max_ms', number> & {
+  id: string;
   kind: 'queue' | 'stream';
   ordered: 'key' | 'none';
   partition_list: { partition: number; group: number; end: string; messages: number; delayed: number; groups: GroupPosition[] }[];
@@ -282,6 +283,8 @@ export interface Request {
   body?: Record<string, unknown>;
   /** If true, a successful response is not JSON, and is returned as `body.bytes`. */
   binary?: boolean;
+  /** If true, JSON.stringify() restores every digit of the response's large integers. */
+  exact?: boolean;
 }
 
 export interface Answer {

@@ -90,7 +90,7 @@ export function valueCell(value) {
   if (value.text.length <= PREVIEW_LETTERS) {
     return value.size === 0 ? shortValue(value) : [binaryTag(value), h('bdi', { class: 'name' }, visibleLines(value.text))];
   }
-  const preview = visible([...value.text.slice(0, PREVIEW_LETTERS + 1)].slice(0, -1).join(''));
+  const preview = visible([...value.text.slice(0, PREVIEW_LETTERS + 1)].slice(0, -1).join('').replace(/\s*[\n\t]\s*/g, ' '));
   return h(
     'details',
     null,

@@ -169,6 +169,7 @@ service_files += files(
   'doors/http/http_fields.c',
   'doors/http/http_long_body.c',
   'doors/http/http_page.c',
+  'doors/http/http_permissions.c',
   'doors/http/http_transaction.c',
   'doors/http_metrics.c',
   'doors/http_routes.c',

@@ -28,8 +28,13 @@ static const struct command_table *const COMMANDS[] = {&cmd_acl_rows,
                                                        &cmd_waitaof_rows,
                                                        NULL};
 
-static const struct route_table *const ROUTES[] = {&http_status_routes,      &http_metrics_routes, &http_page_routes,
-                                                   &http_transaction_routes, &http_events_routes,  NULL};
+static const struct route_table *const ROUTES[] = {&http_status_routes,
+                                                   &http_metrics_routes,
+                                                   &http_page_routes,
+                                                   &http_transaction_routes,
+                                                   &http_events_routes,
+                                                   &http_permissions_routes,
+                                                   NULL};
 
 static const struct service_api DOORS_API = {.commands = COMMANDS, .routes = ROUTES};
 

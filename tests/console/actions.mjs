@@ -1,5 +1,5 @@
 /*
- * Destructive actions ask for confirmation and explain their effect, and Cancel and Escape change nothing. This script
+ * Destructive actions ask for confirmation and explain their effect, and Go back and Escape change nothing. This script
  * also tests the try-it box and its copy button.
  */
 import assert from 'node:assert/strict';
@@ -18,7 +18,7 @@ async function force() {
   assert.match(await dialog.innerText(), /Every holder of report loses it immediately/);
   await page.keyboard.press('Escape');
   await button.click();
-  await dialog.getByRole('button', { name: 'Cancel' }).click();
+  await dialog.getByRole('button', { name: 'Go back' }).click();
   assert.match(await redis(one, 'LOCK.INFO', 'report'), /alice/);
   await button.click();
   await dialog.getByRole('button', { name: 'Release lock' }).click();
@@ -38,8 +38,8 @@ async function redrive() {
   await page.getByRole('link', { name: 'mail', exact: true }).click();
   await panel.getByText('no such address').waitFor();
   await panel.getByRole('button', { name: 'Redrive' }).click();
-  assert.match(await dialog.innerText(), /All dead letters of senders in mail will be delivered again/);
-  await dialog.getByRole('button', { name: 'Cancel' }).click();
+  assert.match(await dialog.innerText(), /1 dead letter of senders in mail will be delivered again/);
+  await dialog.getByRole('button', { name: 'Go back' }).click();
   assert.match(await redis(one, 'QUEUE.DLQ', 'mail', 'GROUP', 'senders'), /no such address/);
   await panel.getByRole('button', { name: 'Redrive' }).click();
   await dialog.getByRole('button', { name: 'Redrive' }).click();
@@ -75,12 +75,12 @@ async function control() {
   await card.getByText('of-d').waitFor({ state: 'detached' });
   await card.getByRole('button', { name: 'Retry jobs:0:2' }).click();
   await expectCounts(1, 0, 1, 2);
-  await confirm('Delete message jobs:0:1', 'Delete message');
+  await confirm('Cancel jobs:0:1', 'Cancel job');
   await expectCounts(1, 0, 1, 1);
   await confirm('Discard all', 'Discard');
   await page.getByText('1 dead letter discarded.').waitFor();
   await card.getByRole('button', { name: 'Peek' }).click();
-  await confirm('Delete message jobs:0:0', 'Delete message');
+  await confirm('Cancel jobs:0:0', 'Cancel job');
   await panel.getByText('tomorrow').waitFor({ state: 'detached' });
   await page.getByRole('tab', { name: 'Queues' }).click();
   await expectRows(page, 'Topics', '1', ([row]) => row?.[1]);
@@ -101,7 +101,7 @@ async function deadLetterPages() {
 async function remove() {
   await panel.getByRole('button', { name: 'Delete mail' }).click();
   assert.match(await dialog.innerText(), /mail will be deleted with all its messages, consumer groups and dead letters/);
-  await dialog.getByRole('button', { name: 'Cancel' }).click();
+  await dialog.getByRole('button', { name: 'Go back' }).click();
   assert.match(await redis(one, 'QUEUE.LIST'), /mail/);
   await panel.getByRole('button', { name: 'Delete mail' }).click();
   await dialog.getByRole('button', { name: 'Delete topic' }).click();

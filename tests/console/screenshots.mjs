@@ -94,27 +94,22 @@ async function fillTopics() {
   await redis(one, 'XADD', 'mail:schedules{mail}', '*', '', '{"format":1}', 'digest', schedule({ cron: '0 * * * *', skip_overlap: true }, 'send digests', hour + 3600000), 'bounces', schedule({ every_ms: 3600000 }, 'check bounces', hour - 7200000));
 }
 
-/** Runs some tasks as the libraries would: three have finished, one is running, and two wait for a retry. */
+/** Runs some tasks as the libraries would: two have succeeded, one has failed, one is running, and two wait for a retry. */
 async function fillTasks() {
   const group = ['tasks', 'GROUP', 'tasks'];
-  const failure = { type: 'CardDeclined', message: 'the card has expired', traceback: 'File "shop/billing.py", line 52, in charge' };
+  const succeed = (result) => ['QUEUE.ACK', 'RESULT', JSON.stringify(result), 'TYPE', 'json'];
   const jobs = [
-    ['resize', ['photos/1042.png', 800], ['QUEUE.ACK'], { state: 'succeeded', result: { url: 'https://cdn.example/1042-800.png', bytes: 48211 } }, 1840],
-    ['charge', [1057], ['QUEUE.NACK', 'FATAL', 'REASON', 'CardDeclined: the card has expired'], { state: 'failed', error: failure }, 312],
-    ['export_orders', ['2026-11'], ['QUEUE.ACK'], { state: 'succeeded', result: { rows: 18250 } }, 47000],
-    ['export_orders', ['2026-12'], [], { state: 'running', progress: { done: 13400, total: 21000 } }],
+    ['resize', ['photos/1042.png', 800], succeed({ url: 'https://cdn.example/1042-800.png', bytes: 48211 })],
+    ['charge', [1057], ['QUEUE.NACK', 'FATAL', 'REASON', 'CardDeclined: the card has expired\n    at charge (shop/billing.py:52)']],
+    ['export_orders', ['2026-11'], succeed({ rows: 18250 })],
+    ['export_orders', ['2026-12'], ['QUEUE.EXTEND', 600000, 'PROGRESS', '{"done":13400,"total":21000}']],
     ...[1042, 1043].map((order) => ['notify', [order], ['QUEUE.NACK', 'DELAY', '900000', 'REASON', 'TimeoutError: smtp.example did not answer in 10 s']]),
   ];
   await redis(one, 'QUEUE.CREATE', 'tasks', 'PARTITIONS', '1', 'VISIBILITY', '600000');
-  for (const [offset, [task, args, [ending, ...options], record, ms]] of jobs.entries()) {
-    await redis(one, 'QUEUE.PUBLISH', 'tasks', JSON.stringify({ args }), 'HEADER', 'task', task);
+  for (const [task, args, [ending, ...options]] of jobs) {
+    await redis(one, 'QUEUE.PUBLISH', 'tasks', JSON.stringify({ args }), 'HEADER', 'task', task, 'OUTCOME', '3600000');
     const message = await redis(one, 'QUEUE.CONSUME', ...group, 'CONSUMER', 'python:worker@jobs-1/311/a', 'BLOCK', '5000', 'SHARED');
-    await store(one, [
-      ['PING'],
-      ...(ending ? [[ending, ...group, message.split('\n').at(-1), ...options]] : []),
-      ...(record ? [['SET', `{tasks}:task:0:${offset}`, JSON.stringify({ task, attempts: 1, started_at: Date.now() - (ms ?? 0), finished_at: ms && Date.now(), ...record })]] : []),
-      ...(ms ? [['LPUSH', '{tasks}:task:finished', `tasks:0:${offset}`]] : []),
-    ]);
+    await store(one, [[ending, ...group, /^receipt\n(.*)/m.exec(message)[1], ...options]]);
   }
 }
 
@@ -183,7 +178,7 @@ async function topicPage(name, options) {
 async function tasks() {
   await redis(one, 'QUEUE.JOIN', 'tasks', 'GROUP', 'tasks', 'CONSUMER', 'python:worker@jobs-1/311/a', 'SHARED', 'TTL', '600000');
   const { page, context } = await open(one, { hash: '#queues/tasks', colorScheme: 'light', viewport: { width: 1180, height: 1010 } });
-  await page.getByRole('button', { name: 'Finished 3' }).click();
+  await page.getByRole('button', { name: 'Ended' }).click();
   await Promise.all(['18250', 'PID 311'].map((text) => page.getByText(text).waitFor()));
   await picture(page, 'tasks-light');
   await context.close();

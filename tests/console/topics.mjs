@@ -28,7 +28,6 @@ async function fill() {
     ['QUEUE.CREATE', 'mail', 'PARTITIONS', 1, 'ORDERED', 'key', 'VISIBILITY', 600000],
     ['QUEUE.CREATE', 'mail:schedules{mail}', 'PARTITIONS', 1],
     ['QUEUE.CREATE', 'payroll:schedules', 'PARTITIONS', 1],
-    ['XADD', `mail:results:${'0'.repeat(32)}`, '*', 'call', 1],
   ]);
   await inDatabase('XADD', 'mail:schedules{mail}', '*', '', '{"format":1}', 'punctual', schedule(3600000), 'late', schedule(-3 * 3600000));
   await deliver('broken', 'FATAL', 'REASON', 'KeyError: to\n    at send (mailer.py:7)');

@@ -10,7 +10,7 @@ await test(async () => {
     ['QUEUE.JOIN', 't777', 'GROUP', 'auditors', 'CONSUMER', 'a', 'TTL', 600000, 'MAXPOLL', 600000],
     ...range(60, (number) => ['QUEUE.PUBLISH', 't777', 'x', 'KEY', number]),
   ]);
-  const { page, errors } = await open(nodes[0]);
+  const { page, errors } = await open(nodes[0], { hash: '#locks' });
   const paths = new Set();
   page.on('request', (request) => paths.add(new URL(request.url()).pathname));
   const expectNames = (expected) => expectRows(page, 'Topics', expected, (rows) => rows.map(([name]) => name));

@@ -88,6 +88,25 @@ static void restart_ttls_restarts_every_ttl(void **state)
     world_fini(&w);
 }
 
+/* Scripts can call LOCK.INFO, so an older cluster version keeps reporting the deadline from before the restart. */
+static void info_reports_a_restarted_ttl(void **state)
+{
+    (void)state;
+    for (uint32_t version = FEATURE_LOCK_INSPECTION - 1; version <= FEATURE_LOCK_INSPECTION; version++) {
+        struct world w;
+        struct buf info = {0};
+        world_init(&w, 0, version);
+        world_do(&w, "a acquire r X ttl 1000");
+        w.time_ms += 990;
+        restart_ttls(&w);
+        lock_sm_query(w.sm, w.time_ms, &(struct lock_query){.kind = LOCK_Q_INFO, .resource = SLICE_LIT("r")}, &info);
+        const char *left = version == FEATURE_LOCK_INSPECTION ? "ttl_ms\r\n:1000\r" : "ttl_ms\r\n:10\r";
+        assert_non_null(memmem(info.ptr, info.len, left, strlen(left)));
+        buf_fini(&info);
+        world_fini(&w);
+    }
+}
+
 /* At cluster version 1, a new leader extends deadlines only in its own state. Replicas must agree again after an
  * upgrade. */
 static void replicas_agree_after_an_upgrade(void **state)
@@ -186,6 +205,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(many_locks_expire_at_once),
         cmocka_unit_test(restart_ttls_restarts_every_ttl),
+        cmocka_unit_test(info_reports_a_restarted_ttl),
         cmocka_unit_test(replicas_agree_after_an_upgrade),
         cmocka_unit_test(version_1_ignores_restart_ttls),
         cmocka_unit_test(version_1_spares_what_was_renewed_after_it_was_listed),

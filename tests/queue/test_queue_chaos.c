@@ -180,7 +180,7 @@ static void put_rare(struct buf *b, enum queue_op_kind kind)
     case QUEUE_OP_RAISE_FENCE: buf_put_u8(b, (uint8_t)below(2)); __attribute__((fallthrough));
     case QUEUE_OP_RESET_FENCE: queue_put_reset_fence(b, &(struct queue_reset_fence){topic, name(), below(5)}); break;
     case QUEUE_OP_TRIM: queue_put_trim(b, &(struct queue_trim){topic, part, below(3) == 0 ? some_offset() : 0}); break;
-    case QUEUE_OP_PURGE: queue_put_trim(b, &(struct queue_trim){below(4) == 0 ? topic : 77, part, 0}); break;
+    case QUEUE_OP_PURGE: queue_put_trim(b, &(struct queue_trim){below(4) == 0 ? topic : 77, part, below(2) == 0 ? some_offset() : 0}); break;
     case QUEUE_OP_MEMORY: buf_put_u8(b, below(3) == 0 ? (uint8_t)below(4) : 0); break;
     case QUEUE_OP_CONTROL: {
         uint8_t message[12];

@@ -190,10 +190,10 @@ static void seek(struct trial *t, unsigned group)
     t->allowed = is_backwards && t->config.max_age_ms == 0 ? 0 : t->allowed | 1U << JOB_SKIPPED;
 }
 
-static void purge(struct trial *t, uint32_t partition)
+static void purge(struct trial *t, uint32_t partition, uint64_t start)
 {
     world_begin(&t->w, QUEUE_OP_PURGE);
-    queue_put_trim(&t->w.op, &(struct queue_trim){.topic = WORLD_TOPIC, .partition = partition});
+    queue_put_trim(&t->w.op, &(struct queue_trim){.topic = WORLD_TOPIC, .partition = partition, .start = start});
     world_apply(&t->w);
     t->allowed = 1U << JOB_PURGED;
 }
@@ -205,7 +205,7 @@ static void operate_rarely(struct trial *t, unsigned group)
     uint8_t offset[8];
     le64_put(offset, t->jobs[t->n_jobs - 1 - draw(t, t->n_jobs) % 10].name.offset);
     if (kind == 0) {
-        purge(t, partition);
+        purge(t, partition, draw(t, 2) == 0 ? le64_get(offset) : 0);
         return;
     }
     if (kind == 1) {
@@ -337,7 +337,7 @@ static void run(uint64_t seed)
         check(t);
     }
     for (uint32_t partition = 0; partition < PARTITIONS; partition++) {
-        purge(t, partition);
+        purge(t, partition, 0);
         check(t);
     }
     for (uint32_t i = 0; i < t->n_jobs; i++) {

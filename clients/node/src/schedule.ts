@@ -84,7 +84,8 @@ export class ScheduleStore {
   private readonly store: string;
   private mayUseSha = true;
 
-  constructor(readonly cluster: Cluster, readonly topic: string) {
+  /** The topic gets `topicOptions` if it has to be created. */
+  constructor(readonly cluster: Cluster, readonly topic: string, private readonly topicOptions: Command = []) {
     this.store = storeOf(topic);
   }
 
@@ -156,7 +157,7 @@ export class ScheduleStore {
         if (!hasCode(error, 'NOTOPIC') || now() >= deadline) throw error;
       }
       await pause(delay, [signal, this.cluster.closed]);
-      for (const topic of [[this.topic], [this.store, 'PARTITIONS', 1, 'MAXAGE', 0, 'RETENTION', 0]]) {
+      for (const topic of [[this.topic, ...this.topicOptions], [this.store, 'PARTITIONS', 1, 'MAXAGE', 0, 'RETENTION', 0]]) {
         await request(this.cluster, 'read', ['QUEUE.CREATE', ...topic], { signal }).catch((error: unknown) => {
           if (!hasCode(error, 'TOPICEXISTS')) throw error;
         });

@@ -7,6 +7,9 @@ import type { ScheduleOptions } from './schedule';
 import { DAY } from './time';
 
 export const TASK_GROUP = 'tasks';
+
+// One partition keeps the jobs in order. Each task has its own limit on attempts, which the workers enforce.
+export const TOPIC_OPTIONS = ['PARTITIONS', 1, 'MAXDELIVER', 0, 'COLOCATE'];
 export const TASK_HEADER = 'task';
 const OPTIONS_HEADER = 'task-options';
 const HEADERS_MAX = 64;

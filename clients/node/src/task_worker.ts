@@ -5,9 +5,9 @@ import { describe, hasCode, ignore, isTransient, lacksRoom } from './errors';
 import { asFields, asNumber } from './protocol';
 import type { Queue } from './queue';
 import { request } from './request';
-import type { Schedule } from './schedule';
+import { type Schedule, ScheduleStore } from './schedule';
 import type { Application } from './task';
-import { TASK_GROUP } from './task_options';
+import { TASK_GROUP, TOPIC_OPTIONS } from './task_options';
 import { Run } from './task_run';
 import { onAbort, pause, watch } from './time';
 import { Worker } from './worker';
@@ -103,7 +103,8 @@ export class Crew {
     if (!queue) return;
     await this.persist((signal) => this.check(topic, signal));
     for (const [name, options] of (!this.options.untilEmpty && this.app.schedules.get(topic)) || []) {
-      const schedule = await this.persist((signal) => queue.schedule(name, { ...options, signal }));
+      const store = new ScheduleStore(this.cluster, topic, TOPIC_OPTIONS);
+      const schedule = await this.persist((signal) => store.start(name, { ...options, signal }));
       if (!schedule) return;
       this.schedules.push(schedule);
       schedule.done.then(ignore, this.fail);

@@ -8,13 +8,10 @@ import type { Queue } from './queue';
 import { type Application, type Definition, type RunningJob, Task, type TaskCall, type TaskHook } from './task';
 import {
   checkedOptions, DEFAULT_NAMES, DEFAULTS, type JobOptions, SCHEDULE_NAMES, TASK_GROUP, type TaskDefaults,
-  type TaskOptions,
+  type TaskOptions, TOPIC_OPTIONS,
 } from './task_options';
 import { Crew, type TaskWorkOptions } from './task_worker';
 import { keepAlive } from './time';
-
-// One partition keeps the jobs in order. Each task has its own limit on attempts, which the workers enforce.
-const TOPIC_OPTIONS = ['PARTITIONS', 1, 'MAXDELIVER', 0];
 
 type Nodes = string | readonly string[];
 type ConnectionOptions = Omit<ConnectOptions, 'signal'>;
@@ -36,7 +33,7 @@ interface Session {
 /** Creates a topic, unless it exists or the user may only use it. */
 async function createTopic(client: Client, topic: string): Promise<Queue> {
   try {
-    await client.command(['QUEUE.CREATE', topic, ...TOPIC_OPTIONS, 'COLOCATE'], { idempotent: true });
+    await client.command(['QUEUE.CREATE', topic, ...TOPIC_OPTIONS], { idempotent: true });
   } catch (error) {
     if (!hasCode(error, 'TOPICEXISTS', 'NOPERM')) throw error;
   }

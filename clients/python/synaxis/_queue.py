@@ -109,6 +109,8 @@ def _split(items: Iterable[Value]) -> Iterator[tuple[int, list[bytes]]]:
 class BaseQueue:
     """The operations on a topic that both APIs have in the same form."""
 
+    _topic_options: tuple[Value, ...] = ()  # A schedule creates a missing topic with these.
+
     def __init__(self, cluster: Cluster, topic: str) -> None:
         self._cluster = cluster
         self.topic = topic
@@ -363,7 +365,7 @@ class BaseQueue:
         data = encode_payload(name if payload is None and json is OMITTED else payload, json)
         definition: Command = [every_ms, cron or '', tz, data, check_integer('priority', priority, 0, PRIORITY_MAX),
                                *itertools.chain.from_iterable((headers or {}).items())]
-        store = ScheduleStore(self._cluster, self.topic)
+        store = ScheduleStore(self._cluster, self.topic, self._topic_options)
         if skip_overlap:  # This fails if the cluster or the user lacks QUEUE.STATE.
             await store.states([f'{self.topic}:0:0'])
         try:

@@ -7,6 +7,7 @@ import importlib.resources
 import itertools
 import re
 import zoneinfo
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
@@ -99,12 +100,13 @@ def _time(unix_ms: int | None) -> datetime | None:
 
 
 class ScheduleStore:
-    """The stored schedules of one topic."""
+    """The stored schedules of one topic, which gets `topic_options` if it has to be created."""
 
-    def __init__(self, cluster: Cluster, topic: str) -> None:
+    def __init__(self, cluster: Cluster, topic: str, topic_options: Iterable[Value] = ()) -> None:
         cluster.check_open()
         self.cluster = cluster
         self._topic = encode(topic)
+        self._topic_options = tuple(topic_options)
         self._store = _store_name(self._topic)
         self._may_use_sha = True
 
@@ -117,7 +119,7 @@ class ScheduleStore:
             except Error as error:
                 if error.code != 'NOTOPIC' or now() >= deadline:
                     raise
-            await self._create(self._topic)
+            await self._create(self._topic, *self._topic_options)
             await self._create(self._store, 'PARTITIONS', 1, 'MAXAGE', 0, 'RETENTION', 0)
             await self.cluster.runtime.sleep(RETRY_PAUSE)
 

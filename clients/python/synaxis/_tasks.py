@@ -12,6 +12,7 @@ from ._endpoint import endpoints
 from ._errors import Error
 from ._job import Job
 from ._protocol import Command
+from ._queue import BaseQueue
 from ._runtime import BlockingRuntime
 from ._signals import set_on_signal
 from ._task import Call, Task
@@ -29,7 +30,7 @@ _EnqueueHook = TypeVar('_EnqueueHook', bound=Callable[[Call], Iterator[None] | _
 _RunHook = TypeVar('_RunHook', bound=Callable[[RunningJob], Iterator[None] | _Manager])
 
 # One partition keeps the jobs in order. Each task has its own limit on attempts, which the workers enforce.
-_TOPIC_OPTIONS: Command = ['PARTITIONS', 1, 'MAXDELIVER', 0]
+_TOPIC_OPTIONS: Command = ['PARTITIONS', 1, 'MAXDELIVER', 0, 'COLOCATE']
 
 
 class _Decorator(Protocol):
@@ -62,6 +63,12 @@ class _TaskQueue(Queue):
     redrive = _in_group(Queue.redrive)
     discard_dead_letters = _in_group(Queue.discard_dead_letters)
     work = _in_group(Queue.work)
+
+    @property
+    def _core(self) -> BaseQueue:
+        core = super()._core
+        core._topic_options = tuple(_TOPIC_OPTIONS)
+        return core
 
 
 class Tasks:
@@ -209,7 +216,7 @@ def _origin(function: object) -> str:
 def _create_topic(client: Client, topic: str) -> None:
     """Creates a topic, unless it exists or the user may only use it."""
     try:
-        client.command('QUEUE.CREATE', topic, *_TOPIC_OPTIONS, 'COLOCATE', idempotent=True)
+        client.command('QUEUE.CREATE', topic, *_TOPIC_OPTIONS, idempotent=True)
     except Error as error:
         if error.code not in ('TOPICEXISTS', 'NOPERM'):
             raise

@@ -28,6 +28,7 @@ static const struct {
     {13, "If a command fails in a transaction or script with QUEUE.ACK, the message becomes a dead letter."},
     {13, "A topic that is deleted and created again continues its offsets, so that no message ID is used twice."},
     {13, "A publisher's ID counts against QUEUE_MEMORY, is freed with its message, and is refused with another KEY."},
+    {13, "A deleted topic that a publish or consume creates again has its former options, instead of the defaults."},
 };
 
 static void add_change(struct upgrade_check *k, uint64_t version, const char *text)

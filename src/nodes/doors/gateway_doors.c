@@ -55,8 +55,8 @@ bool gateway_refuses_command(struct call *c)
 
 bool gateway_refuses_route(const char *path)
 {
-    static const char *const PATHS[] = {"/",           "/connections",     "/console/",     "/events",
-                                        "/raft/state", "/consensus/state", "/topics/counts"};
+    static const char *const PATHS[] = {"/",           "/connections",     "/console/",      "/events",
+                                        "/raft/state", "/consensus/state", "/topics/counts", "/permissions"};
     bool refused = false;
     for (size_t i = 0; i < sizeof PATHS / sizeof *PATHS; i++) {
         refused = refused || strcmp(path, PATHS[i]) == 0;

@@ -55,7 +55,8 @@ struct route_table {
     uint32_t n;
 };
 #define ROUTE_TABLE(table) {table, sizeof table / sizeof *table}
-extern const struct route_table http_transaction_routes, http_events_routes, http_status_routes, http_metrics_routes, http_page_routes;
+extern const struct route_table http_transaction_routes, http_events_routes, http_status_routes, http_metrics_routes, http_page_routes,
+    http_permissions_routes;
 
 struct http_answer {
     struct node *n;

@@ -85,6 +85,7 @@ queue_files = legacy_replay_files['queue'] + files(
   'machine/topics_budget.c',
   'machine/topics_codec.c',
   'machine/topics_former_names.c',
+  'machine/topics_former_options.c',
   'machine/topics_members.c',
   'machine/topics_placement.c',
   'machine/topics_reshard.c',

@@ -126,6 +126,9 @@ enum {
     FEATURE_POPS_UNTIL_CLOSE = 13,   /* A popped element returns only after its client's connection is closed. */
     FEATURE_EXACT_SUBSCRIBERS = 13,  /* PUBLISH in a script counts the subscribers of any number of channels. */
     FEATURE_FENCE_CHECKS_LOCK = 13,  /* SET with FENCE checks the lock itself if the key's Raft group has it. */
+    FEATURE_LOCK_INSPECTION = 13,    /* LOCK.FORCE has TOKEN, LOCK.LIST has OWNER, and a restarted TTL is reported. */
+    FEATURE_CHECKED_REMOVALS = 13,   /* QUEUE.PURGE has the option BEFORE, and QUEUE.DELETE has ID. */
+    FEATURE_FORMER_OPTIONS = 13,     /* A deleted topic that is created again implicitly has its former options. */
     FEATURE_ORDERED_WRITES = 13,     /* A library's write is refused after a later write of the same client. */
     FEATURE_COMMAND_WORK_LIMIT = 13, /* The work limit fails one command of a transaction, and the others run. */
     FEATURE_FITTING_MEMORY = 13,     /* QUEUE_MEMORY and LOCK_MEMORY have defaults that fit beside the keys. */

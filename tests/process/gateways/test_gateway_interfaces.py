@@ -22,7 +22,8 @@ MEMBER_COMMANDS = set("""
 acl|deluser acl|load acl|save acl|setuser cache.state client|pause client|unpause cluster.add cluster.backup
 cluster.rebalance cluster.remove cluster.switch cluster.transfer cluster.upgrade lock.watch script|allow script|denied
 script|deny""".split())
-MEMBER_ROUTES = {'/', '/connections', '/consensus/state', '/console/{file}', '/events', '/raft/state', '/topics/counts'}
+MEMBER_ROUTES = {'/', '/connections', '/consensus/state', '/console/{file}', '/events', '/permissions', '/raft/state',
+                 '/topics/counts'}
 # These describe the node or its connections, so only the types of the answers are compared.
 LOCAL = set("""
 acl|log cache.invalidate cache.stats client|id client|info client|list cluster.groups cluster.nodes info latency|histogram lock.unwatch

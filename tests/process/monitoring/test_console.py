@@ -98,6 +98,24 @@ def test_tasks_and_retries():
     browse('tasks.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
 
 
+@traits(tier='browser')
+def test_buttons_of_a_topic_hit_what_was_shown():
+    browse('topic_actions.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
+
+
+@traits(tier='browser')
+def test_forcing_and_finding_locks():
+    browse('lock_actions.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
+
+
+def test_the_tasks_of_a_python_worker():
+    browse('python_tasks.mjs', raised_cluster)
+
+
+def test_services_and_ttls_in_an_outage():
+    browse('outage.mjs', raised_cluster)
+
+
 def test_a_thousand_topics():
     browse('topics_many.mjs', raised_cluster, sharded=True)
 

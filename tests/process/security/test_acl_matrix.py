@@ -171,7 +171,7 @@ class EachUser:
 
     @staticmethod
     def refused(method, route):
-        if route in OPEN_ROUTES or route == '/openapi.json':
+        if route in OPEN_ROUTES or route in ('/openapi.json', '/permissions'):
             return []
         writes = method != 'GET' and route not in READING_POSTS
         users = ['no-commands'] + (['only-read'] if writes else [])

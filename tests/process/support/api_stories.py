@@ -13,6 +13,7 @@ def story(door, other):
         ask('GET', path)
     ask('GET', '/connections')
     ask('GET', '/topics/counts')
+    ask('POST', '/permissions', {'commands': [['QUEUE.PURGE', 'mail']]})
     ask('GET', '/docs')
     ask('GET', '/docs/http.md', template='/docs/{page}')
     ask('GET', '/console/console.css', template='/console/{file}')
@@ -80,6 +81,7 @@ def tell_queues(ask):
     ask('POST', '/wait', {'message_ids': [message['message_id']]})
     ask('POST', '/promote', {'topic': 't', 'message_ids': [message['message_id']]})
     ask('POST', '/limit', {**group, 'concurrency': 100, 'split': True})
+    ask('POST', '/purge', {'topic': 't', 'before': ['0'] * ask('GET', '/topic?topic=t')['partitions']})
     for path in ('/discard', '/pause', '/resume'):
         ask('POST', path, group)
     ask('DELETE', '/topic?topic=t')

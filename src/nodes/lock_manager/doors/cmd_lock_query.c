@@ -60,7 +60,7 @@ static void handle_lock_list(struct call *c)
     int64_t only = -1;
     for (uint32_t i = 1; i < c->argc; i += 2) {
         if (i + 1 >= c->argc) {
-            call_error(c, "ERR", "syntax error: LOCK.LIST [MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]");
+            call_error(c, "ERR", "syntax error: LOCK.LIST [MATCH pattern] [OWNER pattern] [GROUP group] [CURSOR cursor] [COUNT count]");
             return;
         }
         slice_t word = c->argv[i], arg = c->argv[i + 1];
@@ -68,6 +68,9 @@ static void handle_lock_list(struct call *c)
         if (slice_ieq(word, "MATCH")) {
             q.match = arg;
             ok = arg_name(c, arg, "MATCH", LIMIT_KEY_BYTES);
+        } else if (slice_ieq(word, "OWNER")) {
+            q.owner = arg;
+            ok = arg_name(c, arg, "OWNER", LIMIT_KEY_BYTES) && arg_needs_version(c, "OWNER", FEATURE_LOCK_INSPECTION);
         } else if (slice_ieq(word, "CURSOR")) {
             ok = arg_u64(c, arg, "CURSOR", 0, UINT64_MAX, &q.cursor);
         } else if (slice_ieq(word, "GROUP")) {
@@ -76,7 +79,7 @@ static void handle_lock_list(struct call *c)
         } else if (slice_ieq(word, "COUNT")) {
             ok = arg_u32(c, arg, "COUNT", 1, 10000, &q.count);
         } else {
-            call_error(c, "ERR", "syntax error: LOCK.LIST [MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]");
+            call_error(c, "ERR", "syntax error: LOCK.LIST [MATCH pattern] [OWNER pattern] [GROUP group] [CURSOR cursor] [COUNT count]");
             ok = false;
         }
         if (!ok) {
@@ -149,8 +152,8 @@ static const struct command ROWS[] = {
      "Returns the milliseconds for which this owner still holds the lock with this token, or 0 if it does not. The lock must have this mode or a stronger one, and this META if one is given. Under PBFT, trust the result only if f+1 nodes confirm it.",
      "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.6.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), lock_info_command, TRAIT_SCRIPTS_ONLY},
-    {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists the locks that have a holder or a waiter, page by page.",
-     "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.reply_names = "resource"})},
+    {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists the locks that have a holder or a waiter, page by page. OWNER selects those with a matching holder or waiter.",
+     "[MATCH pattern] [OWNER pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WAITGRAPH", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_waitgraph, "lock", "Shows who waits for whom, as edges or as Graphviz text.",
      "[DOT] [GROUP group]", "0.1.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_watch, "lock",

@@ -10,7 +10,7 @@
 struct walk {
     struct gather g;
     struct lock_query q;
-    struct buf match;
+    struct buf match, owner;
     uint8_t db;          /* whose locks are shown */
     uint32_t group, last;
     uint32_t want, rows;
@@ -21,6 +21,7 @@ static void walk_fini(struct gather *g)
 {
     struct walk *w = (struct walk *)g;
     buf_fini(&w->match);
+    buf_fini(&w->owner);
     buf_fini(&w->out);
 }
 
@@ -29,6 +30,7 @@ static void walk_ask(struct node *n, struct walk *w)
     struct request *r = gather_ask(n, &w->g, w->group, 0);
     w->q.count = w->q.kind == LOCK_Q_LIST ? w->want - w->rows : w->db + 1u;
     w->q.match = buf_slice(&w->match);
+    w->q.owner = buf_slice(&w->owner);
     buf_put_u8(&r->payload, SERVICE_LOCKS);
     lock_query_encode(&r->payload, &w->q);
     request_submit(n, r);
@@ -169,6 +171,7 @@ void call_walk(struct call *c, const struct lock_query *q, int64_t only)
     w->db = c->conn->db;
     if (q->kind == LOCK_Q_LIST) {
         put_match(w, q->match);
+        buf_append_slice(&w->owner, q->owner);
     }
     walk_ask(c->n, w);
     gather_go(c->n, &w->g);

@@ -152,6 +152,7 @@ static void view_forced(struct http_answer *a, slice_t reply)
 static const struct http_field FORCE_FIELDS[] = {
     {"resource_id", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
     {"reason", "REASON", .type = http_text, .max = LIMIT_REASON_BYTES, .required = true},
+    {"fencing_token", "TOKEN", .type = http_id},
     {NULL, "IDEM", .type = http_idempotency_key},
     {0}};
 
@@ -213,6 +214,7 @@ static void view_locks(struct http_answer *a, slice_t reply)
 
 static const struct http_field LOCKS_PARAMETERS[] = {
     {"match", .option = "MATCH"},
+    {"owner", .option = "OWNER"},
     {"group", .option = "GROUP"},
     {"cursor", .option = "CURSOR"},
     {"count", .option = "COUNT"},

@@ -218,6 +218,8 @@ void lock_query_encode(struct buf *out, const struct lock_query *q)
         buf_put_u8(out, (uint8_t)q->mode);
         buf_put_bytes(out, q->owner);
         buf_put_bytes(out, q->meta);
+    } else if (q->kind == LOCK_Q_LIST && q->owner.len > 0) {
+        buf_put_bytes(out, q->owner);
     }
 }
 
@@ -234,6 +236,9 @@ bool lock_query_decode(slice_t bytes, struct lock_query *q)
         q->mode = (enum lock_mode)reader_u8(&r);
         q->owner = reader_bytes(&r);
         q->meta = reader_bytes(&r);
+    } else if (q->kind == LOCK_Q_LIST && reader_left(&r) > 0) {
+        q->owner = reader_bytes(&r);
+        r.ok = r.ok && q->owner.len <= LIMIT_KEY_BYTES;
     }
     bool named = q->kind != LOCK_Q_INFO && q->kind != LOCK_Q_CHECK && q->kind != LOCK_Q_EXCLUSIVE_HOLDER ? true : q->resource.len > 0 && q->resource.len <= LIMIT_KEY_BYTES;
     return reader_done(&r) && q->kind > 0 && q->kind < LOCK_Q_MAX && named && q->match.len <= LIMIT_KEY_BYTES;

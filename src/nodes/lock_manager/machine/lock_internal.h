@@ -253,7 +253,7 @@ void reply_error(struct lock_sm *sm, struct request_id req, struct idem_key idem
     __attribute__((format(printf, 5, 6)));
 void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct resource *r, const struct owner *o, uint64_t lock_id,
                 uint64_t token);
-uint64_t holder_ttl_left(const struct holder *h, uint64_t now); /* 0: it has no end, or it is over */
+uint64_t holder_ttl_left(const struct lock_sm *sm, const struct holder *h, uint64_t now); /* 0: it has no end, or it is over */
 /* lock_budget.c: These add a complete record to its database's use, or subtract it. */
 enum charge { REFUND = -1, CHARGE = 1 };
 void charge_resource(struct lock_sm *sm, const struct resource *r, enum charge sign);

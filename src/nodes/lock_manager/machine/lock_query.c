@@ -63,17 +63,20 @@ void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key ide
     reply_end(sm, req, idem, LOCK_DONE);
 }
 
-static uint64_t ttl_left(const struct due *d, uint64_t now)
+/* A restart of the TTLs moves a deadline only when that falls due, so d->at_ms may be too early. */
+static uint64_t ttl_left(const struct lock_sm *sm, const struct due *d, uint64_t now)
 {
-    return d->mark.heap_pos != 0 && d->at_ms > now ? d->at_ms - now : 0;
+    uint64_t grace = sm->cluster_version >= FEATURE_LOCK_INSPECTION ? leader_grace(sm, d) : 0;
+    uint64_t end = grace > d->at_ms ? grace : d->at_ms;
+    return d->mark.heap_pos != 0 && end > now ? end - now : 0;
 }
 
-uint64_t holder_ttl_left(const struct holder *h, uint64_t now)
+uint64_t holder_ttl_left(const struct lock_sm *sm, const struct holder *h, uint64_t now)
 {
-    return ttl_left(h->session && !h->ttl_ms ? &h->session->due : &h->due, now);
+    return ttl_left(sm, h->session && !h->ttl_ms ? &h->session->due : &h->due, now);
 }
 
-static void put_holder(struct buf *b, const struct holder *h, uint64_t now)
+static void put_holder(const struct lock_sm *sm, struct buf *b, const struct holder *h, uint64_t now)
 {
     resp_map(b, 9);
     resp_field_bulk(b, "owner", owner_name(h->owner));
@@ -85,7 +88,7 @@ static void put_holder(struct buf *b, const struct holder *h, uint64_t now)
     resp_bulk_str(b, "session");
     resp_bulk_u64(b, h->session ? h->session->id : 0);
     resp_field_u64(b, "held_ms", now > h->granted_ms ? now - h->granted_ms : 0);
-    resp_field_u64(b, "ttl_ms", holder_ttl_left(h, now));
+    resp_field_u64(b, "ttl_ms", holder_ttl_left(sm, h, now));
     resp_field_bulk(b, "meta", h->meta ? slice_of(h->meta->bytes, h->meta->len) : SLICE_LIT(""));
 }
 
@@ -115,7 +118,7 @@ static void query_info(const struct lock_sm *sm, uint64_t now, slice_t name, str
     resp_array(b, r ? r->n_holders : 0);
     if (r != NULL) {
         list_each(it, (struct list *)&r->holders) {
-            put_holder(b, CONTAINER_OF(it, struct holder, in_resource), now);
+            put_holder(sm, b, CONTAINER_OF(it, struct holder, in_resource), now);
         }
     }
     resp_bulk_str(b, "waiters");
@@ -150,11 +153,11 @@ static void query_check(const struct lock_sm *sm, slice_t name, uint64_t token, 
 }
 
 /* A lock ends with its own TTL or MAXHOLD, or with its session, whichever comes first. */
-static uint64_t holder_time_left(const struct holder *h, uint64_t now)
+static uint64_t holder_time_left(const struct lock_sm *sm, const struct holder *h, uint64_t now)
 {
-    uint64_t own = h->due.mark.heap_pos != 0 ? ttl_left(&h->due, now) : UINT64_MAX;
+    uint64_t own = h->due.mark.heap_pos != 0 ? ttl_left(sm, &h->due, now) : UINT64_MAX;
     const struct session *s = h->session;
-    uint64_t session = s != NULL && s->due.mark.heap_pos != 0 ? ttl_left(&s->due, now) : UINT64_MAX;
+    uint64_t session = s != NULL && s->due.mark.heap_pos != 0 ? ttl_left(sm, &s->due, now) : UINT64_MAX;
     uint64_t left = own < session ? own : session;
     return left != UINT64_MAX ? left : 1; /* Only group 0 knows when a session expires. */
 }
@@ -168,7 +171,7 @@ static void query_verify(const struct lock_sm *sm, uint64_t now, const struct lo
     if (held && q->meta.len > 0) {
         held = h->meta != NULL && slice_eq(slice_of(h->meta->bytes, h->meta->len), q->meta);
     }
-    resp_u64(b, held ? holder_time_left(h, now) : 0);
+    resp_u64(b, held ? holder_time_left(sm, h, now) : 0);
 }
 
 bool lock_sm_fenced(const struct lock_sm *sm, slice_t resource, uint64_t token, uint64_t *newest)
@@ -190,9 +193,25 @@ bool lock_sm_has_waiters(const struct lock_sm *sm, slice_t resource)
     return r != NULL && r->n_places > 0;
 }
 
-static void put_lock_row(struct buf *b, const struct resource *r)
+/* Returns true if a holder or waiter matches the pattern, or that is empty. *shown is the matching holder, or else the
+ * first one or NULL. */
+static bool has_owner(const struct resource *r, slice_t pattern, const struct holder **shown)
 {
-    const struct holder *h = list_empty(&r->holders) ? NULL : CONTAINER_OF(r->holders.next, struct holder, in_resource);
+    *shown = list_empty(&r->holders) ? NULL : CONTAINER_OF(r->holders.next, struct holder, in_resource);
+    bool found = pattern.len == 0;
+    for (const struct list *it = r->holders.next; it != &r->holders && !found; it = it->next) {
+        const struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
+        found = glob_match(pattern, owner_name(h->owner));
+        *shown = found ? h : *shown;
+    }
+    for (const struct list *it = r->places.next; it != &r->places && !found; it = it->next) {
+        found = glob_match(pattern, owner_name(CONTAINER_OF(it, struct place, in_resource)->waiter->owner));
+    }
+    return found;
+}
+
+static void put_lock_row(struct buf *b, const struct resource *r, const struct holder *h)
+{
     resp_map(b, 6);
     resp_field_bulk(b, "resource", resource_name(r));
     resp_field_str(b, "state", h ? mode_name(r->mode) : "FREE");
@@ -222,8 +241,10 @@ static void query_list(const struct lock_sm *sm, const struct lock_query *q, str
             break;
         }
         last = x->order;
-        if (q->match.len == 0 || glob_match(q->match, item_name(x))) {
-            put_lock_row(&rows, resource_peek(x, &v));
+        const struct resource *r = q->match.len == 0 || glob_match(q->match, item_name(x)) ? resource_peek(x, &v) : NULL;
+        const struct holder *shown;
+        if (r != NULL && has_owner(r, q->owner, &shown)) {
+            put_lock_row(&rows, r, shown);
             n++;
         }
     }
@@ -358,7 +379,7 @@ static void query_sessions(const struct lock_sm *sm, uint64_t now, const struct 
         resp_bulk_u64(&rows, s->id);
         resp_field_bulk(&rows, "name", slice_of(s->name, s->name_len));
         resp_field_u64(&rows, "ttl_ms", s->ttl_ms);
-        resp_field_u64(&rows, "ttl_left_ms", ttl_left(&s->due, now));
+        resp_field_u64(&rows, "ttl_left_ms", ttl_left(sm, &s->due, now));
         resp_field_u64(&rows, "locks", s->n_holders);
         resp_field_u64(&rows, "groups", s->n_groups);
     }

@@ -23,7 +23,7 @@ enum lock_op_kind {
     LOCK_OP_RELEASE,          /* resource, lock_id (a lock_id or a token, both accepted) */
     LOCK_OP_RENEW,            /* resource, lock_id, ttl_ms */
     LOCK_OP_CONVERT,          /* resource, lock_id, mode, wait_ms */
-    LOCK_OP_FORCE,            /* resource, reason: frees all holders, audited */
+    LOCK_OP_FORCE,            /* resource, reason, lock_id (the newest token, or 0 for any): frees all holders, audited */
     LOCK_OP_CANCEL,           /* the request `target` leaves its queues, or is withdrawn if it was not applied yet (its connection closed) */
     LOCK_OP_ORIGIN_GONE,      /* target.origin is dead, restarted or cut off: all its waiters leave, without an answer */
     LOCK_OP_SESSION_CREATE,   /* ttl_ms, name (in `owner`), the client's database (in `group`); group 0. Reply: the id */
@@ -196,8 +196,8 @@ struct lock_query {
     slice_t match;
     uint64_t cursor;
     uint32_t count;
-    enum lock_mode mode; /* This field and the next two are encoded for LOCK_Q_VERIFY only. */
-    slice_t owner;
+    enum lock_mode mode; /* This field and the next two are encoded for LOCK_Q_VERIFY. */
+    slice_t owner;       /* In LOCK_Q_LIST, this is an optional pattern for a holder or waiter. */
     slice_t meta;        /* empty: any */
 };
 void lock_query_encode(struct buf *out, const struct lock_query *q);

@@ -16,7 +16,7 @@ static void put_name(struct buf *b, const char *key, slice_t name)
     json_put_string(b, name);
 }
 
-static void put_holders(struct buf *b, const struct resource *r, uint64_t now)
+static void put_holders(const struct lock_sm *sm, struct buf *b, const struct resource *r, uint64_t now)
 {
     uint32_t n = 0;
     buf_append_str(b, ",\"holders\":[");
@@ -24,7 +24,7 @@ static void put_holders(struct buf *b, const struct resource *r, uint64_t now)
         const struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
         put_name(b, n > 0 ? ",{\"owner\":" : "{\"owner\":", owner_name(h->owner));
         buf_printf(b, ",\"lock_id\":\"%llu\",\"ttl_ms\":%llu}", (unsigned long long)h->lock_id,
-                   (unsigned long long)holder_ttl_left(h, now));
+                   (unsigned long long)holder_ttl_left(sm, h, now));
     }
     buf_put_u8(b, ']');
 }
@@ -42,13 +42,13 @@ static void put_waiters(struct buf *b, const struct resource *r, uint64_t now)
     buf_put_u8(b, ']');
 }
 
-static void put_resource(struct lock_summary *out, const struct resource *r, uint64_t now)
+static void put_resource(const struct lock_sm *sm, struct lock_summary *out, const struct resource *r, uint64_t now)
 {
     struct buf *b = &out->resources;
     put_name(b, b->len > 0 ? ",{\"resource\":" : "{\"resource\":", resource_name(r));
     buf_printf(b, ",\"mode\":\"%s\",\"token\":\"%llu\",\"n_holders\":%u,\"n_waiters\":%u",
                r->n_holders > 0 ? mode_name(r->mode) : "FREE", (unsigned long long)r->token, r->n_holders, r->n_places);
-    put_holders(b, r, now);
+    put_holders(sm, b, r, now);
     put_waiters(b, r, now);
     buf_put_u8(b, '}');
     out->rows--;
@@ -106,7 +106,7 @@ void lock_sm_summarize(const struct lock_sm *sm, uint64_t now, struct lock_summa
             const struct place *p = &w->places[i];
             /* Write each resource only once, when its first waiter is visited. */
             if (p->resource->places.next == &p->in_resource) {
-                put_resource(out, p->resource, now);
+                put_resource(sm, out, p->resource, now);
                 put_edges(sm, &out->graph, p->resource);
             }
         }
@@ -116,7 +116,7 @@ void lock_sm_summarize(const struct lock_sm *sm, uint64_t now, struct lock_summa
          it != &sm->resources_all && has_room(out) && scanned < SCAN_MAX; it = it->next, scanned++) {
         const struct resource *r = resource_peek(CONTAINER_OF(it, struct snap_item, link), &v);
         if (r->n_places == 0) {
-            put_resource(out, r, now);
+            put_resource(sm, out, r, now);
         }
     }
     out->held += s.held_shared + s.held_exclusive;

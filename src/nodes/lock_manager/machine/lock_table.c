@@ -593,6 +593,11 @@ void lock_op_force(struct lock_sm *sm, const struct lock_op *op)
         reply_error(sm, op->req, op_idem(op), "NOPERM", "%.*s was locked with a KEY: it ends by its time, or is released with that key", (int)r->name_len, (const char *)r->name);
         return;
     }
+    if (r != NULL && r->n_holders > 0 && op->lock_id != 0 && op->lock_id != r->token && sm->cluster_version >= FEATURE_LOCK_INSPECTION) {
+        reply_error(sm, op->req, op_idem(op), "STALE", "%.*s was granted again, and its newest token is %llu: nothing was released",
+                    (int)r->name_len, (const char *)r->name, (unsigned long long)r->token);
+        return;
+    }
     if (r != NULL && r->n_holders > 0) {
         snap_resource(sm, r);
         r->token = next_token(sm, r);

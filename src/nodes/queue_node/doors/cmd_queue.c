@@ -362,8 +362,18 @@ static void end_deleted(struct multi *m, struct buf *reply)
 
 static void handle_queue_delete(struct call *c)
 {
-    struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);
+    uint64_t id = 0;
+    if (c->argc > 2 && (c->argc != 4 || !slice_ieq(c->argv[2], "ID"))) {
+        call_error(c, "ERR", "syntax error: %s %s", c->cmd->name, c->cmd->syntax);
+        return;
+    }
+    bool valid = c->argc == 2 || (arg_u64(c, c->argv[3], "ID", 1, UINT64_MAX, &id) && arg_needs_version(c, "ID", FEATURE_CHECKED_REMOVALS));
+    struct topic_ref *t = valid ? call_topic(c, c->argv[1], WANT_FRESH) : NULL;
     if (t == NULL) {
+        return;
+    }
+    if (id != 0 && id != t->id) {
+        call_error(c, "STALE", "the topic was deleted and created again, and has another ID now: nothing was done");
         return;
     }
     if (topic_is_key(t)) {
@@ -379,6 +389,9 @@ static void handle_queue_delete(struct call *c)
         m->parts_asked[t->groups[p] / 64] |= 1ull << (t->groups[p] % 64);
     }
     topic_put_delete(&r->payload, topic_name(t));
+    if (id != 0) {
+        buf_put_u64(&r->payload, id);
+    }
     request_submit(c->n, r);
     multi_begin(m);
 }
@@ -646,7 +659,7 @@ static const struct command ROWS[] = {
      "topic [REPLICAS count] [MAXDELIVER count] [VISIBILITY milliseconds] [RETENTION bytes] [MAXAGE milliseconds] [BACKOFF milliseconds] "
      "[BACKOFFMAX milliseconds] [SPREAD | COLOCATE]",
      "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.DELETE", 2, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.DELETE", -2, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups. With ID, it fails with STALE unless QUEUE.INFO shows this id.", "topic [ID id]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message, and returns topic:partition:offset once a majority of the replicas has it on disk. Creates the topic if it does not exist. With NX, a repeated ID fails with DUPLICATE.",
      "topic payload [KEY key] [IDEM call] [ID id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token] [OUTCOME milliseconds] [GROUP group] [UNIQUE name] [BATCH name] [AFTER name count]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), queue_publish_command, TRAIT_SCRIPTS_ONLY},

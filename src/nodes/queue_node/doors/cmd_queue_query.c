@@ -151,7 +151,7 @@ static void take_info(struct multi *m, uint32_t part, slice_t reply)
 static void end_info(struct multi *m, struct buf *b)
 {
     const struct topic_ref *t = m->topic;
-    resp_map(b, 1 + CONFIG_FIELDS + 4);
+    resp_map(b, 1 + CONFIG_FIELDS + 5);
     resp_field_bulk(b, "topic", topic_name(m->topic));
     put_config(b, &m->topic->config);
     resp_field_u64(b, "messages", m->sum);
@@ -159,6 +159,8 @@ static void end_info(struct multi *m, struct buf *b)
     resp_bulk_str(b, "partition_list");
     multi_put_rows(m, b);
     resp_field_str(b, "placement", t->config.partitions > 1 && t->groups[0] != t->groups[1] ? "spread" : "colocated");
+    resp_bulk_str(b, "id");
+    resp_bulk_u64(b, m->topic_id);
 }
 
 static void handle_queue_info(struct call *c)

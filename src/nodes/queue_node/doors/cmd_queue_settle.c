@@ -91,9 +91,20 @@ static void add_sum(struct multi *m, uint32_t part, slice_t reply)
     }
 }
 
+/* Checks QUEUE.PURGE's option, if it is given. */
+static bool arg_before(struct call *c)
+{
+    uint64_t offset;
+    bool valid = c->argc == 2 || (slice_ieq(c->argv[2], "BEFORE") ? arg_needs_version(c, "BEFORE", FEATURE_CHECKED_REMOVALS) : arg_unknown(c, c->argv[2]));
+    for (uint32_t i = 3; valid && i < c->argc; i++) {
+        valid = arg_u64(c, c->argv[i], "BEFORE", 0, UINT64_MAX - 1, &offset);
+    }
+    return valid;
+}
+
 static void handle_queue_purge(struct call *c)
 {
-    struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);
+    struct topic_ref *t = arg_before(c) ? call_topic(c, c->argv[1], WANT_FRESH) : NULL;
     if (t == NULL) {
         return;
     }
@@ -101,11 +112,17 @@ static void handle_queue_purge(struct call *c)
         call_error(c, "WRONGTYPE", "this is a stream: XTRIM key MAXLEN 0 deletes its entries");
         return;
     }
+    if (c->argc > 2 && c->argc - 3 != t->config.partitions) {
+        call_error(c, "ERR", "BEFORE needs one offset for each of the topic's %u partitions: nothing was done", t->config.partitions);
+        return;
+    }
     struct multi *m = multi_new(c, t, add_sum, multi_reply_sum);
     m->missing_ok = true;
     for (uint32_t p = 0; p < t->config.partitions; p++) {
         struct request *r = multi_op(m, t->groups[p], QUEUE_OP_PURGE, p);
-        queue_put_trim(&r->payload, &(struct queue_trim){.topic = t->id, .partition = p});
+        uint64_t before = 0;
+        bool is_bounded = c->argc > 2 && digits_u64(c->argv[3 + p], &before);
+        queue_put_trim(&r->payload, &(struct queue_trim){.topic = t->id, .partition = p, .start = is_bounded ? before + 1 : 0});
         request_submit(c->n, r);
     }
     multi_begin(m);
@@ -352,9 +369,10 @@ static const struct command ROWS[] = {
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.FORGET", 4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_forget, "queue",
      "Deletes a consumer group that has no members, with its dead letters. Its unfinished messages stay if another consumer group needs them, or if it was the last.", "topic GROUP group", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.PURGE", 2, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_purge, "queue",
+    {"QUEUE.PURGE", -2, CMD_WRITE | CMD_MANY_ARGS | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_purge, "queue",
      "Deletes all messages of a topic, including delayed ones, those in flight and dead letters, and returns how many. The topic, its options and its consumer groups remain. "
-     "Each partition is purged separately, so a message that is published meanwhile may remain.",
-     "topic", "0.6.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "Each partition is purged separately, so a message that is published meanwhile may remain. "
+     "BEFORE takes an offset for each partition, such as its end in QUEUE.INFO, and spares the messages from there on.",
+     "topic [BEFORE offset [offset ...]]", "0.6.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_queue_settle_rows = COMMAND_TABLE(ROWS);

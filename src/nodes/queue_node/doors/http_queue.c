@@ -347,6 +347,8 @@ static void http_group(struct http_call *h)
     http_command_as(h, &queue_group_info, argv, 4, &DESCRIPTION_VIEW);
 }
 
+static const struct http_field DELETE_PARAMETERS[] = {{"id", .option = "ID"}, {0}};
+
 static const struct route ROUTES[] = {
     {"/publish", METHOD_POST, .command = "QUEUE.PUBLISH", .fields = PUBLISH_BODY_FIELDS,
      .view = {.put = view_published}},
@@ -358,7 +360,8 @@ static const struct route ROUTES[] = {
     {"/topic", METHOD_POST, .command = "QUEUE.CREATE", .fields = TOPIC_CREATE_FIELDS,
      .view = {.constant = "{\"created\":true}", .status = 201}},
     {"/topic", METHOD_GET, .name = "topic", .fn = http_topic_info},
-    {"/topic", METHOD_DELETE, .name = "topic", .command = "QUEUE.DELETE", .view = {.constant = "{\"deleted\":true}"}},
+    {"/topic", METHOD_DELETE, .name = "topic", .command = "QUEUE.DELETE", .fields = DELETE_PARAMETERS,
+     .view = {.constant = "{\"deleted\":true}"}},
     {"/topic/", METHOD_GET, .fn = http_topic, .parameters = "group count after"},
     {"/topic/", METHOD_DELETE, .command = "QUEUE.DELETE", .view = {.constant = "{\"deleted\":true}"}},
     {"/dlq", METHOD_GET, .name = "topic", .fn = http_dlq, .parameters = "group count after"},

@@ -7,6 +7,7 @@
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_limits.h"
 #include "nodes/replicated/commands/queues/queue_arguments.h"
+#include "utils/number.h"
 
 #include <jansson.h>
 
@@ -76,6 +77,24 @@ static const struct http_field DISCARD_FIELDS[] = {
     {"message_ids", "ID", .type = discarded_ids},
     {0}};
 
+/* Appends a list of offsets. One that is null must not purge everything. */
+static bool purge_offsets(struct json_in *in, const struct http_field *f, struct http_args *a)
+{
+    size_t count = 0;
+    bool valid = json_list(in, f->name, LIMIT_PARTITIONS, &count) &&
+                 (!json_is_null(json_object_get(in->root, f->name)) || http_invalid(in, "before must not be null"));
+    for (size_t i = 0; valid && i < count; i++) {
+        slice_t offset = SLICE_NONE;
+        valid = json_list_text(in, f->name, i, NUMBER_DIGITS_MAX, &offset);
+        http_add_arg(a, i == 0 ? f->option : NULL, offset);
+    }
+    return valid;
+}
+
+static const struct http_field PURGE_FIELDS[] = {{"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+                                                 {"before", "BEFORE", .type = purge_offsets},
+                                                 {0}};
+
 static const struct http_field STATE_FIELDS[] = {
     {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
     {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES},
@@ -127,6 +146,7 @@ static const struct route ROUTES[] = {
     {"/promote", METHOD_POST, .command = "QUEUE.PROMOTE", .fields = PROMOTE_FIELDS, .view = {.member = "promoted"}},
     {"/redrive", METHOD_POST, .command = "QUEUE.REDRIVE", .fields = REDRIVE_FIELDS, .view = {.member = "redriven"}},
     {"/discard", METHOD_POST, .command = "QUEUE.DISCARD", .fields = DISCARD_FIELDS, .view = {.member = "discarded"}},
+    {"/purge", METHOD_POST, .command = "QUEUE.PURGE", .fields = PURGE_FIELDS, .view = {.member = "purged"}},
     {"/limit", METHOD_POST, .command = "QUEUE.LIMIT", .fields = LIMIT_FIELDS,
      .view = {.constant = "{\"updated\":true}"}},
     {"/pause", METHOD_POST, .command = "QUEUE.PAUSE", .fields = PAUSE_FIELDS,

@@ -142,22 +142,23 @@ void publisher_ids_release(struct queue_sm *sm, const struct partition *p, uint6
     }
 }
 
-void publisher_ids_release_all(struct queue_sm *sm, const struct partition *p, const struct position *pos)
+void publisher_ids_release_all(struct queue_sm *sm, const struct partition *p, const struct position *pos,
+                               uint64_t end)
 {
     if (sm->publisher_ids[p->topic->database].count == 0) {
         return;
     }
     uint64_t next = pos != NULL ? pos->next : p->floor;
-    publisher_ids_release(sm, p, next, p->end);
+    publisher_ids_release(sm, p, next, end);
     delayed_each (d, p, 0) {
-        publisher_ids_release(sm, p, d->offset, min_u64(d->offset + 1, next));
+        publisher_ids_release(sm, p, d->offset, min_u64(d->offset + 1, min_u64(next, end)));
     }
     list_each (it, &p->positions_all) {
         const struct position *holder = CONTAINER_OF(it, struct position, all);
         for (const struct list *r = holder->pends.next; (pos == NULL || pos == holder) && r != &holder->pends;
              r = r->next) {
             uint64_t offset = CONTAINER_OF(r, struct pend, all)->offset;
-            publisher_ids_release(sm, p, offset, offset + 1);
+            publisher_ids_release(sm, p, offset, min_u64(offset + 1, end));
         }
     }
 }

@@ -41,8 +41,9 @@ enum publish_status publisher_id_check(struct queue_sm *sm, const struct partiti
 /* Notes that a command removes the messages in [from, to). Each frees its ID once no consumer group has it. */
 void publisher_ids_release(struct queue_sm *sm, const struct partition *p, uint64_t from, uint64_t to);
 
-/* Does the same for all that a position has not finished, or for all stored messages if `pos` is NULL. */
-void publisher_ids_release_all(struct queue_sm *sm, const struct partition *p, const struct position *pos);
+/* Does the same for all below `end` that a position has not finished, or that is stored if `pos` is NULL. */
+void publisher_ids_release_all(struct queue_sm *sm, const struct partition *p, const struct position *pos,
+                               uint64_t end);
 
 /* Returns the log time at which a TICK should call publisher_ids_sweep(), or UINT64_MAX. */
 uint64_t publisher_ids_due_ms(const struct queue_sm *sm);

@@ -65,7 +65,8 @@ enum queue_op_kind {
     QUEUE_OP_AGAIN,       /* a consumer of a stream has read again what it has pending: one more delivery, now. From FEATURE_REDELIVERY on */
     QUEUE_OP_RESET_FENCE, /* lowers the fencing token that a topic remembers. From FEATURE_RESET_FENCE on */
     QUEUE_OP_MANAGE_STREAM, /* topic id and config: QUEUE.ALTER of a stream; the id alone: QUEUE.DELETE. From FEATURE_ENGINE on */
-    QUEUE_OP_PURGE,       /* deletes all messages of one partition of a queue topic; laid out like TRIM. From FEATURE_ENGINE on */
+    QUEUE_OP_PURGE,       /* deletes all messages of one partition of a queue topic; laid out like TRIM. From FEATURE_ENGINE on.
+                           * From FEATURE_CHECKED_REMOVALS on, a `start` other than 0 is 1 plus the first offset that stays. */
     QUEUE_OP_CONTROL,     /* cancels, redrives or discards messages, or pauses a consumer group (queue_control.h) */
     QUEUE_OP_MEMORY,      /* a u8 enum queue_memory_level, which the leader has measured (queue_budget.h) */
     QUEUE_OP_RAISE_FENCE, /* raises the fencing token that a topic remembers, or confirms it (queue_fence.h) */

@@ -174,6 +174,19 @@ void queue_op_trim(struct queue_sm *sm, struct reader *r)
     }
 }
 
+/* Later messages stay, so the pends end one by one, which lets the next message of each key proceed. */
+static void purge_below(struct queue_sm *sm, struct partition *p, uint64_t to)
+{
+    part_raise(sm, p, to);
+    list_each(it, &p->positions_all) {
+        struct position *pos = CONTAINER_OF(it, struct position, all);
+        while (!list_empty(&pos->pends) && CONTAINER_OF(pos->pends.next, struct pend, all)->offset < to) {
+            pend_done(sm, CONTAINER_OF(pos->pends.next, struct pend, all));
+        }
+    }
+    queue_emit_woken(sm, p);
+}
+
 void queue_op_purge(struct queue_sm *sm, struct reader *r)
 {
     struct queue_trim o;
@@ -187,17 +200,26 @@ void queue_op_purge(struct queue_sm *sm, struct reader *r)
     }
     uint64_t deleted = part_depth(p) + part_held(p), expired = p->expired;
     sm->departure = JOB_PURGED;
-    part_note_departure(sm, p, p->start, p->end);
-    publisher_ids_release_all(sm, p, NULL);
+    uint64_t to = o.start > 0 && o.start <= p->end && sm->cluster_version >= FEATURE_CHECKED_REMOVALS ? o.start - 1 : p->end;
+    part_note_departure(sm, p, p->start < to ? p->start : to, to);
+    publisher_ids_release_all(sm, p, NULL, to);
     delays_begin_bulk(p);
     delayed_each(d, p, 0) {
+        if (d->offset >= to) {
+            break;
+        }
         delayed_remove(sm, d);
     }
     delays_end_bulk(p);
-    list_each(it, &p->positions_all) {
-        position_clear_pends(sm, CONTAINER_OF(it, struct position, all));
+    if (to < p->end) {
+        purge_below(sm, p, to);
+        deleted -= part_depth(p) + part_held(p);
+    } else {
+        list_each(it, &p->positions_all) {
+            position_clear_pends(sm, CONTAINER_OF(it, struct position, all));
+        }
+        part_raise(sm, p, p->end);
     }
-    part_raise(sm, p, p->end);
     sm->stats.expired -= p->expired - expired; /* Only messages that are lost to retention count as expired. */
     p->expired = expired;
     part_dirty(sm, p);

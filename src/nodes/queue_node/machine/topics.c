@@ -92,6 +92,9 @@ void topics_free(struct topics *t)
             topic_drop(t, x);
         }
     }
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        buf_fini(&t->former_options[db]);
+    }
     wheel_fini(&t->wheel);
     wheel_fini(&t->ends);
     dedup_fini(&t->dedup);
@@ -212,6 +215,9 @@ bool topic_get_create(const struct topics *t, struct reader *r, struct topic_cre
     bool is_placed = valid && t->cluster_version >= FEATURE_PLACEMENT && reader_left(r) > 0;
     o->placement = is_placed ? (enum topic_placement)reader_u8(r) : TOPIC_DEFAULT_PLACEMENT;
     valid = valid && (!is_placed || o->placement == TOPIC_SPREAD || o->placement == TOPIC_COLOCATE);
+    if (valid && o->maybe && !o->config.stream) {
+        former_options_apply(t, o);
+    }
     return valid && reader_done(r) && o->name.len > 0 && o->name.len <= LIMIT_KEY_BYTES;
 }
 
@@ -268,12 +274,14 @@ void topic_end(struct topics *t, struct topic *x)
 static void op_delete(struct topics *t, struct reader *r, struct buf *reply, size_t at)
 {
     slice_t name = reader_bytes(r);
+    uint64_t id = t->cluster_version >= FEATURE_CHECKED_REMOVALS && reader_left(r) > 0 ? reader_u64(r) : 0;
     struct topic *x = reader_done(r) ? topic_named_in(t, name) : NULL;
-    if (x == NULL) {
+    if (x == NULL || (id != 0 && id != x->id)) {
         topic_refuse(reply, at, TOPIC_UNKNOWN);
         return;
     }
     former_names_add(t, name);
+    former_options_add(t, x);
     topic_end(t, x);
 }
 

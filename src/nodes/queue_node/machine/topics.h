@@ -53,6 +53,7 @@ bool topic_get_head(struct reader *r, struct topic_head *h);
 void topic_put_config(struct buf *out, const struct topic_config *c);
 bool topic_get_config(struct reader *r, struct topic_config *c);
 void topic_put_create(struct buf *out, const struct topic_create *o);  /* CREATE and ALTER */
+/* From FEATURE_CHECKED_REMOVALS on, the u64 ID that the topic must have may follow. */
 void topic_put_delete(struct buf *out, slice_t name);
 void topic_put_confirm(struct buf *out, const struct topic_confirm *o);
 void topic_put_join(struct buf *out, uint32_t n);                      /* then n members */

@@ -99,6 +99,7 @@ struct topics {
     bool restored;
     /* What is known of deleted topics: a filter of their names, and the highest end of a partition that was dropped. */
     struct { uint8_t names[FORMER_NAMES_BYTES]; bool has_names; uint64_t end; } former;
+    struct buf former_options[DATABASES]; /* topics_former_options.c */
 };
 
 static inline slice_t topic_row_name(const struct topic *t) { return slice_of(t->name, t->name_len); }
@@ -171,6 +172,11 @@ void former_names_add(struct topics *t, slice_t name);
 bool topics_is_dropping(const struct topics *t, slice_t name);
 /* Returns an offset above those of all deleted topics of this name. Requires that none is still being dropped. */
 uint64_t topics_first_offset(const struct topics *t, slice_t name);
+
+/* topics_former_options.c: Records the options of a topic that is being deleted. */
+void former_options_add(struct topics *t, const struct topic *x);
+/* Replaces the options in `o` by those of the deleted topic of its name, if they are still known. */
+void former_options_apply(const struct topics *t, struct topic_create *o);
 
 /* topics_reshard.c: Works like topic_place for a cluster whose groups have been split. */
 void topic_place_split(const struct shard_map *map, slice_t name, uint32_t partitions, uint32_t *out);

@@ -118,6 +118,9 @@ uint64_t topics_state_hash(const struct topics *t)
 {
     uint64_t sum = dedup_hash(&t->dedup) + t->next_serial + topics_keep_old_default(t);
     sum += t->former.has_names ? hash_bytes(t->former.end, slice_of(t->former.names, sizeof t->former.names)) : 0;
+    for (uint32_t db = 0; db < DATABASES && t->former.has_names; db++) {
+        sum += hash_bytes(db, buf_slice(&t->former_options[db]));
+    }
     const struct list *lists[] = {&t->all, &t->deleted};
     for (int i = 0; i < 2; i++) {
         list_each(it, (struct list *)lists[i]) {

@@ -35,6 +35,9 @@ static bool load_former(struct topics *t, struct reader *r)
 {
     t->former.end = reader_u64(r);
     slice_t names = reader_take(r, sizeof t->former.names);
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        buf_append_slice(&t->former_options[db], reader_bytes(r));
+    }
     t->former.has_names = reader_done(r);
     if (t->former.has_names) {
         memcpy(t->former.names, names.ptr, names.len);

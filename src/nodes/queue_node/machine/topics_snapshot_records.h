@@ -4,7 +4,8 @@
  * The records are these, in the order of writing:
  *
  * - HEAD: index, term, log time, digest, next serial number, counters.
- * - FORMER, once a topic has been deleted: the highest end of a dropped partition, and the filter of deleted names.
+ * - FORMER, once a topic has been deleted: the highest end of a dropped partition, the filter of deleted names, and
+ *   each database's former options.
  * - TOPIC: the topics in the order of creation, and then deleted ones that a Raft group must still drop.
  * - deduplication records: recent replies.
  * - GROUP: the consumer groups, by topic and then in the order of creation, each followed by its MEMBERs.

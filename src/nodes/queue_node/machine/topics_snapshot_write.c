@@ -128,6 +128,9 @@ void topics_snapshot_begin(struct topics *t)
         at = record_begin(&t->snap_writer.out, TREC_FORMER);
         buf_put_u64(&t->snap_writer.out, t->former.end);
         buf_append(&t->snap_writer.out, t->former.names, sizeof t->former.names);
+        for (uint32_t db = 0; db < DATABASES; db++) {
+            buf_put_bytes(&t->snap_writer.out, buf_slice(&t->former_options[db]));
+        }
         record_end(&t->snap_writer.out, at);
     }
 }

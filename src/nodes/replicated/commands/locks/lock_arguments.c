@@ -82,6 +82,10 @@ static bool parse_option(const struct parser *p, slice_t word, slice_t value, st
         op->reason = value;
         return parser_name(p, value, "REASON", LIMIT_REASON_BYTES);
     }
+    if (slice_ieq(word, "TOKEN") && op->kind == LOCK_OP_FORCE) {
+        return parser_u64(p, value, "TOKEN", 1, UINT64_MAX, &op->lock_id) &&
+               parser_needs_version(p, "TOKEN", FEATURE_LOCK_INSPECTION);
+    }
     return parser_refuse_option(p, word);
 }
 
