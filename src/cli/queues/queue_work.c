@@ -176,7 +176,8 @@ static int run_job(const struct cli *c, struct synaxis_message *m, bool *postpon
 {
     struct supervisor s;
     struct job_output output;
-    int error = job_output_open(&output, worker_result_of(m));
+    /* Closing the pipe would kill the descendants that are meant to keep running. */
+    int error = job_output_open(&output, c->opt.release_with_command ? NULL : worker_result_of(m));
     error = error != 0 ? error : start(c, m, output.ends[1], &s);
     if (error != 0) {
         job_output_close(&output);

@@ -4,6 +4,7 @@
 #include "nodes/replicated/access/absent_commands.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/auth/audit.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/doors/connections/client_pause.h"
 #include "nodes/doors/stats/command_stats.h"
@@ -322,7 +323,11 @@ bool command_execute(struct call *c)
             subscriptions_drop_pending(n, conn);
         }
         metrics_request(&n->metrics, METRIC_REQUEST_LOCAL, c->cmd != NULL ? command_operation(c->cmd) : METRIC_OPERATION_OTHER, reply, 0);
+        bool replaces = c->cmd != NULL && c->cmd->traits & TRAIT_REPLACES_EARLIER && !conn->multi;
         conn_reply(n, conn, c->slot, reply);
+        if (replaces) {
+            blocked_replace(n, conn, c->slot);
+        }
     }
     return false;
 }

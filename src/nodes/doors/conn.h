@@ -198,7 +198,8 @@ struct conn {
     uint64_t close_ms;
     /* The oldest slot whose reply has not been written to `out`, and the number of the next slot to be reserved. */
     uint64_t first_slot, next_slot;
-    struct door_slot *slots; /* ring buffer of slots_cap slots; slots_cap is a power of two */
+    uint64_t after_replaceable; /* 1 plus the slot of its newest command with TRAIT_REPLACES_EARLIER, or 0 */
+    struct door_slot *slots;    /* ring buffer of slots_cap slots; slots_cap is a power of two */
     uint32_t slots_cap;
     /* When the connection was opened, and when its input was last processed. */
     uint64_t opened_ms, last_ms;

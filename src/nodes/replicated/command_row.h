@@ -104,6 +104,8 @@ enum command_traits {
     TRAIT_FOR_CONSUMERS = 1 << 21,
     /* The command's order in a pipeline depends on its arguments, so the handler calls call_take_turn() itself. */
     TRAIT_TAKES_TURN = 1 << 24,
+    /* The command ends its connection's earlier one with this trait, even if it is refused (blocked_replace()). */
+    TRAIT_REPLACES_EARLIER = 1 << 25,
     /* The write may find nothing to do, as SET with NX does, and then needs no log entry. It must change data only
      * through key_modified(), collection.h or stream_change(). For a command on keys, TRAIT_FREES and
      * TRAIT_EXPIRY_ONLY imply this. */

@@ -11,7 +11,7 @@ from command_line.test_cli_work import background
 from harness import BINARY, SLOW, expect_error, retry, wait_for
 from openapi import Checked
 from queues.test_outcomes import GROUP, HOUR_MS, await_blocked, describe, enqueue, receive, started, states
-from resp import Client, as_map
+from resp import Client, as_map, encode
 from support.gateways import behind_gateways
 from support.programs import Process
 from support.transactions import together
@@ -177,7 +177,8 @@ def test_what_each_role_may_see() -> None:
                 expect_error('NOPERM', ann.cmd, 'QUEUE.WAIT', 1, 'jobs', job, 'secret', foreign)
                 expect_error('ERR NOPERM', ann.cmd, 'QUEUE.WAIT', 1, 'jobs', foreign)
                 if name == 'caller':
-                    enqueue(ann)
+                    ann.send(encode('QUEUE.WAIT', 0, 'jobs', enqueue(ann)) + encode('QUEUE.WAIT', 0, 'secret', foreign))
+                    assert ann.read() == [] and 'NOPERM' in str(ann.read()), 'a refused wait must end the earlier one too'
                     expect_error('NOPERM', ann.cmd, 'QUEUE.CONSUME', *GROUP, 'CONSUMER', 'c', 'SHARED')
                 elif name == 'consumer':
                     assert ann.cmd('QUEUE.ACK', *GROUP, receive(ann)['receipt'], 'RESULT', 'done') == 1
@@ -216,6 +217,10 @@ def test_a_job_on_the_command_line() -> None:
         assert states(client, last) == 'waiting' and work(3) == '1\n'
         for words in ('x', '--after', 'b'), ('x', '--count', 1), ('--wait', '1s'):
             assert synaxis(cluster, 'queue', 'publish', 'jobs', *words).returncode == 2
+
+        job = publish('echo direct', '--outcome', '1h')
+        assert output(cluster, 'queue', 'work', 'jobs', '--group', 'g', '--count', 1, '--release-with-command', 'sh') == 'direct\n'
+        assert [describe(client, job)[name] for name in ('state', 'result')] == ['succeeded', None]
 
         job = publish('echo lost', '--outcome', '1h')
         with open('/dev/full', 'w') as full:

@@ -2,6 +2,7 @@
 #include "nodes/doors/connections/blocked_command.h"
 
 #include "utils/hash.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 
@@ -67,6 +68,18 @@ void blocked_end(struct node *n, struct conn *c, uint64_t slot, enum unblock why
 static bool is_client_wait(const struct door_slot *s)
 {
     return !s->done && slot_may_block(s) && s->part_of == NULL;
+}
+
+bool blocked_replace(struct node *n, struct conn *c, uint64_t slot)
+{
+    if (c->after_replaceable > slot) {
+        return c->after_replaceable > slot + 1;
+    }
+    if (c->after_replaceable > c->first_slot && !MUTANT("Q24_LATER")) {
+        blocked_end(n, c, c->after_replaceable - 1, UNBLOCK_HALF_CLOSED); /* This reason lets it look once. */
+    }
+    c->after_replaceable = slot + 1;
+    return false;
 }
 
 void blocked_end_all(struct node *n, struct conn *c, enum unblock why)

@@ -26,6 +26,9 @@ void blocked_confirm(struct node *n, conn_id_t conn, uint64_t slot);
  * at present, its next owner is notified. */
 void blocked_end(struct node *n, struct conn *c, uint64_t slot, enum unblock why);
 
+/* Implements TRAIT_REPLACES_EARLIER for the command in this slot. Returns true if it has been replaced itself. */
+bool blocked_replace(struct node *n, struct conn *c, uint64_t slot);
+
 /* Ends all waits of a connection. With UNBLOCK_NONE, it only notifies the new owners of commands that are ending. */
 void blocked_end_all(struct node *n, struct conn *c, enum unblock why);
 

@@ -316,20 +316,6 @@ static void handle_queue_describe(struct call *c)
     }
 }
 
-/* Makes the connection's earlier QUEUE.WAIT end. Returns true if this one has been followed by another already. */
-static bool replace_earlier_wait(const struct call *c)
-{
-    uint64_t *after_newest = &queue_conn(c->conn)->after_newest_wait;
-    if (*after_newest > c->slot) {
-        return *after_newest > c->slot + 1;
-    }
-    if (*after_newest > c->conn->first_slot && !MUTANT("Q24_LATER")) {
-        blocked_end(c->n, c->conn, *after_newest - 1, UNBLOCK_HALF_CLOSED); /* This reason lets it look once. */
-    }
-    *after_newest = c->slot + 1;
-    return false;
-}
-
 static void handle_queue_wait(struct call *c)
 {
     uint32_t count = (c->argc - 2) / 2;
@@ -349,7 +335,7 @@ static void handle_queue_wait(struct call *c)
     if (!call_take_turn(c, false)) {
         return;
     }
-    bool is_replaced = replace_earlier_wait(c);
+    bool is_replaced = blocked_replace(c->n, c->conn, c->slot);
     struct asked_message *messages = arg_messages(c, 2, &count, WANT_IF_THERE);
     if (messages == NULL) {
         return;
@@ -381,6 +367,6 @@ static const struct command ROWS[] = {
      "Waits until some of the messages have ended or are dead letters, and describes those. A timeout of 0 waits for "
      "ever. A later QUEUE.WAIT on the same connection ends this one.",
      "milliseconds topic id [topic id ...]", "0.11.0", FEATURE_OUTCOMES,
-     HIDDEN_NAMES(NAME_STREAM, 2, -1, 2, .reply_names = "id"), NULL, TRAIT_TAKES_TURN},
+     HIDDEN_NAMES(NAME_STREAM, 2, -1, 2, .reply_names = "id"), NULL, TRAIT_TAKES_TURN | TRAIT_REPLACES_EARLIER},
 };
 const struct command_table cmd_queue_wait_rows = COMMAND_TABLE(ROWS);

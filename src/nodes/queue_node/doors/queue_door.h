@@ -61,7 +61,6 @@ static inline struct queue_doors *queue_doors(const struct node *n) { return n->
 struct queue_conn {
     struct buf txn_topics;       /* struct topic_ref *, held: what its transaction has asked for, until it has all */
     struct write_queue *writes[2]; /* its publishes and its settlements, or NULL */
-    uint64_t after_newest_wait;  /* 1 plus the slot of its newest QUEUE.WAIT, or 0 */
     uint8_t stream_kind;     /* of its newest command on streams (cmd_stream_read.c) ... */
     uint64_t stream_end;     /* ... and the slot behind it */
 };
