@@ -31,9 +31,10 @@ const search = new Pager('lock-search', async (text, isWanted) => {
   const [began, locks] = [Date.now(), /** @type {Resource[]} */ ([])];
   for (const { db } of views.databases?.databases ?? Array.from({ length: 16 }, (_, number) => ({ db: number }))) {
     for (const field of ['match', 'owner']) {
+      const ignoredCodes = field === 'owner' ? ['NOPERM', 'LOADING'] : ['NOPERM']; // Cluster version 12 cannot search by owner.
       for (let cursor = ''; cursor !== '0' && locks.length < MOST && isWanted();) {
         const page = await fetchBody({ method: 'GET', path: `/locks?${field}=${inPath(patternOf(text))}&count=${MOST}&db=${db}&cursor=${cursor || 0}` })
-          .catch((error) => (error instanceof ReadError && error.code === 'NOPERM' ? { locks: [], cursor: '0' } : Promise.reject(error)));
+          .catch((error) => (error instanceof ReadError && ignoredCodes.includes(error.code) ? { locks: [], cursor: '0' } : Promise.reject(error)));
         locks.push(.../** @type {Record<string, unknown>[]} */ (page.locks).map((row) => resourceOf(db, row)));
         cursor = String(page.cursor);
       }

@@ -19,7 +19,7 @@ static int set_up(void **state)
     world_init(&w);
     world_begin(&w, QUEUE_OP_OPEN); /* This Raft group has partitions 0 and 1 of four. */
     queue_put_open(&w.op, &(struct queue_open){
-                              WORLD_TOPIC, 1, SLICE_LIT("t"), {.partitions = 4}, 2, SLICE_LIT("\0\0\0\0\1\0\0\0")});
+                              WORLD_TOPIC, 1, SLICE_LIT("t"), {.partitions = 4}, 2, SLICE_LIT("\0\0\0\0\1\0\0\0"), 0});
     world_apply(&w);
     for (uint32_t i = 0; i < 2 * MESSAGES; i++) {
         world_pub(&w, i % 2, "job");

@@ -79,6 +79,17 @@ def check_removal(client):
         assert first != second == client.cmd(*command, 'ID', removal), removal
 
 
+def check_other_groups(client):
+    command = ('QUEUE.PUBLISH', 'paid', 'x', 'ID', 'order 1')
+    client.cmd('QUEUE.CREATE', 'paid', 'PARTITIONS', 1)
+    for group in 'billing', 'analytics':
+        retry(client.cmd, 'QUEUE.SEEK', 'paid', 'GROUP', group, 'BEGIN')
+    first = client.cmd(*command)
+    client.cmd('QUEUE.CONSUME', 'paid', 'GROUP', 'billing', 'CONSUMER', 'c', 'SHARED', 'NOACK', 'BLOCK', 30000)
+    client.cmd('QUEUE.SEEK', 'paid', 'GROUP', 'analytics', 'END')
+    assert client.cmd(*command) == first, 'billing would get the order twice'
+
+
 def check_other_keys(client):
     """The keys lead to all partitions of a spread topic, and so to all its Raft groups."""
     retry(client.cmd, 'QUEUE.CREATE', 'events', 'PARTITIONS', 8, *spread(client.cmd))
@@ -100,6 +111,7 @@ def check_other_keys(client):
 def test_removal_frees_an_id_and_another_key_is_refused():
     with started() as (_, client):
         check_removal(client)
+        check_other_groups(client)
         check_other_keys(client)
 
 

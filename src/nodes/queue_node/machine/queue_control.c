@@ -98,7 +98,9 @@ static bool force_cancel(struct queue_sm *sm, struct partition *p, uint64_t offs
 
 static void discard(struct queue_sm *sm, struct pend *r)
 {
-    publisher_ids_release(sm, r->pos->part, r->offset, r->offset + 1);
+    if (position_frees_ids(r->pos)) {
+        publisher_ids_release(sm, r->pos->part, r->offset, r->offset + 1);
+    }
     job_finish(sm, r, JOB_DISCARDED, NULL);
     pend_done(sm, r);
 }

@@ -142,8 +142,7 @@ void publisher_ids_release(struct queue_sm *sm, const struct partition *p, uint6
     }
 }
 
-void publisher_ids_release_all(struct queue_sm *sm, const struct partition *p, const struct position *pos,
-                               uint64_t end)
+void publisher_ids_release_all(struct queue_sm *sm, const struct partition *p, const struct position *pos, uint64_t end)
 {
     if (sm->publisher_ids[p->topic->database].count == 0) {
         return;
@@ -186,10 +185,11 @@ bool is_writer_id(slice_t id)
     return id.len >= (size_t)2 * CALL_BYTES && id.ptr[0] == '~' && id.ptr[CALL_BYTES] == '~';
 }
 
-/* Returns what must be equal in a retry: the call of a writer's ID, or else the key's hash and half of the nonce. */
-static uint64_t tag_of(const struct publish_item *it)
+/* Returns what must be equal in a retry: the topic and call of a writer's ID, or else the key's hash and half of the
+ * nonce. */
+static uint64_t tag_of(const struct topic *t, const struct publish_item *it)
 {
-    return is_writer_id(it->dedup) ? hash_bytes(0, slice_of(it->dedup.ptr, CALL_BYTES))
+    return is_writer_id(it->dedup) ? hash_bytes(hash_bytes(0, topic_name(t)), slice_of(it->dedup.ptr, CALL_BYTES))
                                    : (uint64_t)it->key_hash << 32 | (uint32_t)it->nonce;
 }
 
@@ -244,7 +244,7 @@ enum publish_status publisher_id_find(const struct queue_sm *sm, const struct to
     if (row != NULL && row->expires_ms > sm->time_ms) {
         *partition = row->check & PARTITION_MASK;
         *offset = offset_of(row, bit);
-        if (row->tag == tag_of(it) && (is_writer_id(it->dedup) || it->nonce != 0)) {
+        if (row->tag == tag_of(t, it) && (is_writer_id(it->dedup) || it->nonce != 0)) {
             return PUBLISH_DUPLICATE;
         }
         if (!is_writer_id(it->dedup) && !was_removed(sm, t, *partition, *offset)) {
@@ -276,7 +276,7 @@ void publisher_id_add(struct queue_sm *sm, const struct topic *t, const struct p
                       struct id_lookup *lookup, uint64_t offset)
 {
     struct row_table *table = &sm->publisher_ids[t->database];
-    uint64_t bit = locate(sm, t, it, lookup), tag = tag_of(it),
+    uint64_t bit = locate(sm, t, it, lookup), tag = tag_of(t, it),
              *open = &lookup->open_rows[it->partition % ID_OPEN_ROWS];
     if ((lookup->taken & bit) != 0 && is_writer_id(it->dedup)) {
         forget_calls(table, lookup, tag);

@@ -38,6 +38,12 @@ void publisher_id_add(struct queue_sm *sm, const struct topic *t, const struct p
 enum publish_status publisher_id_check(struct queue_sm *sm, const struct partition *p, const struct publish_item *it,
                                        struct id_lookup *lookup);
 
+/* Returns true if a message that this position drops frees its ID. Another consumer group may have processed it. */
+static inline bool position_frees_ids(const struct position *pos)
+{
+    return pos->part->n_positions == 1;
+}
+
 /* Notes that a command removes the messages in [from, to). Each frees its ID once no consumer group has it. */
 void publisher_ids_release(struct queue_sm *sm, const struct partition *p, uint64_t from, uint64_t to);
 

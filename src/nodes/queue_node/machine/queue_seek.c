@@ -122,9 +122,9 @@ static void move_position(struct queue_sm *sm, struct position *pos, const struc
         }
         pos->reached = 2 + min_u64(place, p->end); /* Repeating the seek thus skips nothing. */
     }
-    if (!is_stream && o->to == SEEK_END) {
+    if (!is_stream && position_frees_ids(pos) && o->to == SEEK_END) {
         publisher_ids_release_all(sm, p, pos, p->end);
-    } else if (!is_stream && skipping != SKIPS_NONE) {
+    } else if (!is_stream && position_frees_ids(pos) && skipping != SKIPS_NONE) {
         publisher_ids_release(sm, p, pos->next, min_u64(place, p->end));
     }
     move_cursors(sm, pos, place, skipping);
