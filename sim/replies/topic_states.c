@@ -197,7 +197,7 @@ void act_look_up(struct topic_model *t, uint32_t group)
     enum state before[TOPIC_MESSAGES] = {0}, after[TOPIC_MESSAGES] = {0};
     bool is_listed[TOPIC_MESSAGES] = {0};
     read_states(t, group, before);
-    if (group != ALL_GROUPS && !t->groups[group].exists) {
+    if (group != ALL_GROUPS && !t->groups[group].exists && t->groups[(group + 1) % TOPIC_GROUPS].exists) {
         slice_t reply = episode_retry(e, topic_connection(t), "QUEUE.SCAN %s%s CURSOR 0 STATE %s", e->name,
                                       GROUP_OPTIONS[group], NAMES[state]);
         expect_reply(e, reply, "-NOGROUP");

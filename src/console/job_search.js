@@ -26,6 +26,13 @@ document.addEventListener('input', ({ target }) => {
   }
 });
 
+document.addEventListener('keydown', ({ key, target }) => {
+  const [topic] = topics.page?.content ?? [];
+  if (key === 'Enter' && topic && target instanceof HTMLInputElement && target.id === 'search') {
+    location.hash = topicLink(topic, topics.positions[0]);
+  }
+});
+
 addEventListener('hashchange', () => topics.close());
 
 /** Renders a link for each database that has the topic of the ID. */

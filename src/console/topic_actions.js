@@ -30,7 +30,7 @@ const ACTIONS = {
   pause: { label: 'Pause…', name: 'Pause $group', command: 'PAUSE', done: () => 'Paused.',
     ask: ['Pause this consumer group?', '$group will receive no messages from $topic until it is resumed. Messages in flight can still be acknowledged.', 'Pause'] },
   pauseNew: { label: 'Pause…', name: 'Pause $topic', command: 'PAUSE', done: () => 'Paused.',
-    ask: ['Pause this topic?', 'Name the consumer group that its workers will use. It is created, and receives no messages from $topic until it is resumed.', 'Pause'] },
+    ask: ['Pause this topic?', 'Name the consumer group that its workers will use, by default "tasks" for tasks and "workers" otherwise. It is created, and receives no messages from $topic until it is resumed.', 'Pause'] },
   resume: { label: 'Resume', name: 'Resume $group', command: 'RESUME', done: () => 'Resumed.' },
   redriveAll: { label: 'Redrive all…', name: 'Redrive all', command: 'REDRIVE', done: (number) => `${plural(number, 'message')} redriven.`,
     ask: ['Redrive the dead letters?', '$count of $group in $topic will be delivered again. Those that fail again return to this list.', 'Redrive'] },
@@ -77,7 +77,7 @@ async function perform(action, target, refresh) {
   const { ask, command, force, done } = ACTIONS[action];
   const ids = action.endsWith('All') && !target.isStream ? await deadLetters(target) : target.id && [target.id];
   const count = plural(Array.isArray(ids) ? ids.length : Number(target.seen?.count), 'dead letter');
-  const field = action === 'pauseNew' ? { label: 'Consumer group', value: 'tasks' } : undefined;
+  const field = action === 'pauseNew' ? { label: 'Consumer group', value: '' } : undefined;
   const answer = ask ? await confirmAction({ title: ask[0], text: [withNames(ask[1], { ...target, count }, nameOf)], button: ask[2], field }) : '';
   if (answer === null) {
     return;

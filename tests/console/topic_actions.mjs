@@ -19,6 +19,7 @@ async function kill() {
 
 async function pauseBeforeAnyWorker() {
   await press(page, 'Pause mail');
+  await page.getByRole('dialog').getByLabel('Consumer group').fill('tasks');
   await confirm('Pause');
   await button('Resume tasks').waitFor();
   await store(one, [['QUEUE.PUBLISH', 'mail', 'now']]);

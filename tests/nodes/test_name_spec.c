@@ -98,7 +98,7 @@ static const char OTHER_ARGUMENTS[] =
     " arg argument bit bits bytes category clientname command consumer count cursor database decrement end event field "
     "function group id increment index last-id length lock_id message milliseconds "
     "min-idle-time name number numpayloads numkeys numreplicas numresources offset offset-or-time origin owner "
-    "progress result type "
+    "call progress result type "
     "nonce numids partition numlocal frequency serialized-value ttl "
     "password pattern payload points priority protover reason receipt rule script seconds secret "
     "section session sha1 start state subcommand threshold time timeout token type unix-milliseconds unix-seconds "

@@ -144,7 +144,9 @@ static void settle(struct trial *t)
                              .has_data = kind > 0,
                              .data = SLICE_LIT("data")};
     struct job *j = find_job(t, held.receipt.partition, held.receipt.offset);
-    if (world_settle(&t->w, GROUPS[held.group], &it) == SETTLE_OK && it.kind == SETTLE_ACK && decides(j, held.group)) {
+    bool is_acknowledgement =
+        it.kind == SETTLE_ACK && it.mode != NACK_FATAL; /* That mode stands for a failed commit. */
+    if (world_settle(&t->w, GROUPS[held.group], &it) == SETTLE_OK && is_acknowledgement && decides(j, held.group)) {
         j->is_acknowledged = true;
         syn_assert(it.is_early || job_request(topic_part(topic_find(t->w.sm, WORLD_TOPIC), j->name.partition),
                                               j->name.offset) == NULL);

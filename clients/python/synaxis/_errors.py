@@ -1,4 +1,5 @@
 """The library's exceptions. A wrong argument raises TypeError or ValueError instead, before anything is sent."""
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -86,7 +87,7 @@ TRANSIENT = (UnavailableError, UnknownOutcomeError)
 _PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP')
 _ABORTED_FOR_ROOM = 'EXECABORT Transaction discarded because of: OOM '  # the reply to EXEC
 _OVERSIZED = 'is larger than that whole limit'  # No waiting can cure this refusal.
-_TOO_OLD = ('needs version 13 of the cluster', 'ERR unknown command', 'ERR syntax error')  # The last two are from 0.10.0.
+_TOO_OLD = re.compile(r"(?i)needs version 13 of the cluster|unknown (command|option) '(OUTCOME|QUEUE\.(WAIT|DESCRIBE))")
 
 
 def may_pass(error: Error) -> bool:
@@ -107,7 +108,7 @@ def is_absent(error: Error) -> bool:
 
 
 def needs_upgrade(error: Error) -> bool:
-    return any(words in str(error) for words in _TOO_OLD)
+    return bool(_TOO_OLD.search(str(error)))
 
 
 def with_upgrade_advice(error: Error) -> Error:

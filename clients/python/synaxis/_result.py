@@ -11,7 +11,7 @@ Description: TypeAlias = dict[str, Any]  # the reply to QUEUE.DESCRIBE
 RESULT_BYTES_MAX = 1 << 20
 ABSENT: Description = {'state': b'unknown'}
 FAILED = (b'dead', b'discarded')
-REMOVED = {b'cancelled': 'was cancelled', b'purged': 'was purged', b'skipped': 'was skipped by a seek',
+REMOVED = {b'cancelled': 'was cancelled', b'purged': 'was purged', b'skipped': 'was skipped by its consumer group',
            b'expired': 'has expired in its queue'}
 FORGOTTEN = (b'finished', b'outcome_expired', b'unknown')
 _BYTES = (bytes, bytearray, memoryview)
@@ -42,8 +42,8 @@ def result_of(id: str, description: Description, removed_code: str = 'NORESULT')
     if state in FAILED:
         code, value = 'DEAD', description['reason'] or b'it has used up its deliveries'
     elif value is None:
-        why = 'its worker has stored no result' if state == b'succeeded' else 'no outcome is kept, or it has never existed'
-        raise JobError(f'the job {id} is {decode(state)}, but {why}', 'NORESULT', id)
+        why = 'its worker has stored no result' if state == b'succeeded' else 'no outcome is kept'
+        raise JobError(f'the job {id} has the state {decode(state)}, and {why}', 'NORESULT', id)
     elif kind in (b'invalid', b'error'):
         code = 'BADRESULT' if kind == b'invalid' else 'FAILED'
     else:

@@ -390,6 +390,15 @@ def consumers(*options: str) -> Waiters:
                    prepare=(('QUEUE.CREATE', 'topic', 'PARTITIONS', 1),))
 
 
+def result_waiters(bench: Bench) -> Waiters:
+    """All clients wait for one job, whose ID and receipt exist only once it has been published and delivered."""
+    bench.run('QUEUE.CREATE', 'topic', 'PARTITIONS', 1)
+    with bench.entry.client(timeout=60) as client:
+        job = client.cmd('QUEUE.PUBLISH', 'topic', 'work', 'OUTCOME', HOUR)
+        delivery = as_map(client.cmd('QUEUE.CONSUME', 'topic', 'GROUP', 'g', 'CONSUMER', 'c', 'SHARED', 'VISIBILITY', HOUR, 'BLOCK', HOUR)[0])
+    return Waiters(lambda _: [('QUEUE.WAIT', 0, 'topic', job)], [('QUEUE.ACK', 'topic', 'GROUP', 'g', delivery['receipt'], 'RESULT', LARGE)])
+
+
 def force(name: str) -> Command:
     return ('LOCK.FORCE', name, 'REASON', 'test')
 
@@ -413,6 +422,7 @@ WAITERS = {
                           [('XADD', 's', '*', 'f', LARGE)]),
     'queue.consume': consumers(),
     'queue.consume with SHARED': consumers('SHARED'),
+    'queue.wait': result_waiters,
     'blmove': Waiters(lambda _: [('BLMOVE', 'ring', 'ring', 'LEFT', 'RIGHT', 0)], [('RPUSH', 'ring', LARGE)], clients=300),
     'brpoplpush': Waiters(lambda i: [('BRPOPLPUSH', f'step{i}', f'step{i + 1}', 0)], [('RPUSH', 'step0', LARGE)], clients=300),
     'blpop': pops(('BLPOP', 'key', 0), 'RPUSH'),
@@ -444,8 +454,8 @@ def count_blocked(node: Node) -> int:
 
 def check_waiters(bench: Bench, title: str) -> None:
     """Each client must receive its reply, unless it reads so slowly that CLIENT_MEMORY closes it."""
-    waiters = WAITERS[title]
     bench.clear()
+    waiters = WAITERS[title](bench) if callable(WAITERS[title]) else WAITERS[title]
     for command in waiters.prepare:
         bench.run(*command)
     with bench.measured(f'{waiters.clients} clients in {title}'), contextlib.ExitStack() as stack:

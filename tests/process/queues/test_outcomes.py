@@ -105,6 +105,13 @@ def test_only_the_named_group_decides():
         assert describe(client, job, 'GROUP', 'audit')['state'] == 'finished'
 
 
+def test_a_job_cannot_name_a_group_that_would_miss_it():
+    with started() as (_, client):
+        expect_error('NOGROUP', enqueue, client, 'GROUP', 'mistyped')
+        client.cmd('QUEUE.FORGET', *GROUP)
+        assert describe(client, enqueue(client, 'GROUP', 'first'))['state'] == 'ready'
+
+
 def test_a_later_wait_ends_the_earlier_one():
     with started(nodes=3) as (cluster, client), cluster.nodes[1].client(timeout=60) as waiter:
         first, second = enqueue(client), retry(client.cmd, 'QUEUE.PUBLISH', 'mail', 'x', 'OUTCOME', HOUR_MS)

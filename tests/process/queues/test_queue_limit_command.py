@@ -94,6 +94,7 @@ def test_a_topic_in_several_raft_groups_needs_split():
             pass
         assert lag(client, 'jobs')['in_flight'] == lag(client, 'jobs')['concurrency'] == shares + 1
         other.cmd('QUEUE.DELETE', 'jobs')
+        other.cmd('QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
         assert client.cmd(*LIMIT, 'CONCURRENCY', 1) == 'OK'
 
 

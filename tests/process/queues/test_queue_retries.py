@@ -157,13 +157,13 @@ def test_promotion_over_http_on_the_command_line_and_under_access_rules():
         expect_error('NOPERM', client.cmd, 'QUEUE.PROMOTE', 'jobs', 'ID', later)
 
 
-def test_a_repeated_id_with_another_key_names_the_first_message():
+def test_a_repeated_id_with_another_key_is_refused():
     with started() as (_, client):
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 6, 'COLOCATE')
-        first = publish(client, 'jobs', 'job', 'ID', 'once', 'KEY', 'a')
+        publish(client, 'jobs', 'job', 'ID', 'once', 'KEY', 'a')
         script = "return redis.call('QUEUE.PUBLISH', 'jobs', 'job', 'ID', 'once', 'KEY', ARGV[1])"
         for key in 'bcdefgh':
-            assert publish(client, 'jobs', 'job', 'ID', 'once', 'KEY', key) == first
-            assert publish(client, 'jobs', 'job', 'ID', 'once', 'KEY', key, 'FENCE', key, 1) == first
-            assert client.cmd('EVAL', script, 1, 'jobs', key) == first
+            expect_error('DUPLICATE', publish, client, 'jobs', 'job', 'ID', 'once', 'KEY', key)
+            expect_error('DUPLICATE', publish, client, 'jobs', 'job', 'ID', 'once', 'KEY', key, 'FENCE', key, 1)
+            expect_error('DUPLICATE', client.cmd, 'EVAL', script, 1, 'jobs', key)
         assert drain(client) == 'job'

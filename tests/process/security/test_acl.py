@@ -17,7 +17,8 @@ TRAITS = traits(pbft=True)
 
 RULES = ('on', '>secret', '~orders:*', '%R~price:*', '+@read', '+lock.acquire', '+queue.publish')
 # These routes need no permission: they serve probes or static content. /health omits its details.
-OPEN = ('/livez', '/readyz', '/servez', '/openapi.json', '/health', '/', '/docs', '/docs/{page}', '/console/{file}')
+OPEN = ('/livez', '/readyz', '/servez', '/openapi.json', '/health', '/', '/docs', '/docs/{page}', '/console/{file}',
+        '/permissions')  # The last only tells a user about its own rights.
 WRONG = 'WRONGPASS invalid username-password pair or user is disabled.'
 
 

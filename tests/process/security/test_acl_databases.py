@@ -81,7 +81,7 @@ class InEachDatabase:
         if route in ('/sessions', '/metrics') or (method, route) == ('DELETE', '/session/{session}'):
             assert send(3)[0] == 403
             return send(3, None)
-        if route not in (OPEN_ROUTES | NAMELESS_ROUTES | {'/openapi.json'}) - {'/locks', '/locks/graph', '/topics'}:
+        if route not in (OPEN_ROUTES | NAMELESS_ROUTES | {'/openapi.json', '/permissions'}) - {'/locks', '/locks/graph', '/topics'}:
             assert send(0)[0] == send(5)[0] == 403, (method, path)
         return send(3)
 

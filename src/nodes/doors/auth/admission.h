@@ -18,7 +18,8 @@ struct node;
 
 /* The reason that errors and log lines give while the access rules are unconfirmed. */
 #define ADMISSION_UNCONFIRMED                                                                                          \
-    "this node cannot confirm its ACL rules: it waits for the leader of group 0, or for ACL_FILE to be applied"
+    "this node cannot confirm its ACL rules: group 0 has no leader, which needs a quorum, or ACL_FILE is not applied " \
+    "yet"
 
 /* The reason that they give while ACL_FILE has an edit that is not in force (access_file_is_edited). */
 #define ADMISSION_FILE_EDITED                                                                                          \

@@ -39,6 +39,10 @@ enum publish_status batches_admit(const struct queue_sm *sm, const struct topic 
     if (t->config.stream) {
         return PUBLISH_NO_JOBS;
     }
+    const struct partition *p = topic_part(t, it->partition);
+    if (o.group != 0 && p != NULL && p->n_positions > 0 && !topic_is_log(t) && position_by_digest(p, o.group) == NULL) {
+        return PUBLISH_NO_GROUP;
+    }
     if ((o.batch.key != 0 || o.after.key != 0) && t->n_parts < t->config.partitions) {
         return PUBLISH_IS_SPREAD;
     }
@@ -71,14 +75,15 @@ const char *job_refusal(enum publish_status status)
                "use topics with the same {tag}\r\n";
     case PUBLISH_HOLDS_KEY:
         return "-ERR in an ORDERED topic, the last message of a batch would block the members that have its KEY: "
-               "nothing "
-               "was done, leave out its KEY\r\n";
+               "nothing was done, leave out its KEY\r\n";
+    case PUBLISH_NO_GROUP:
+        return "-NOGROUP the topic has consumer groups, but not the one whose outcome you want: nothing was done, name "
+               "the workers' group, or start a worker of this one first\r\n";
     case PUBLISH_BATCH_EXISTS:
         return "-DUPLICATE an open batch has this name: nothing was done, choose another name\r\n";
     default:
         return "-NOBATCH this user has no open batch of that name in the topic's Raft group, or it has all its "
-               "members: "
-               "nothing was done, publish its last message first, with AFTER\r\n";
+               "members: nothing was done, publish its last message first, with AFTER\r\n";
     }
 }
 

@@ -186,7 +186,7 @@ void job_track(struct queue_sm *sm, struct partition *p, const struct publish_it
 
 /* --- Which consumer group counts */
 
-static const struct position *position_by_digest(const struct partition *p, uint64_t group)
+const struct position *position_by_digest(const struct partition *p, uint64_t group)
 {
     for (const struct list *it = p->positions_all.next; group != 0 && it != &p->positions_all; it = it->next) {
         if (CONTAINER_OF(it, struct position, all)->name_digest == group) {

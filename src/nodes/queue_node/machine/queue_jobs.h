@@ -137,6 +137,9 @@ void jobs_settle(struct queue_sm *sm, struct partition *p);
 
 /* --- Which consumer group counts */
 
+/* Returns the position of the consumer group with this consumer_group_digest(), or NULL. */
+const struct position *position_by_digest(const struct partition *p, uint64_t group);
+
 /* Returns true if a position has yet to finish a message, or has it as a dead letter. */
 bool position_has_unfinished(const struct position *pos, uint64_t offset);
 

@@ -121,7 +121,8 @@ enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLI
                       PUBLISH_NO_MEMORY, PUBLISH_NO_DISK, PUBLISH_NO_CHUNKS, PUBLISH_ID_IN_USE /* a duplicate with MESSAGE_NX */,
                       PUBLISH_MERGED /* a waiting message has its unique key */, PUBLISH_NO_BATCH, PUBLISH_BATCH_EXISTS, PUBLISH_IS_SPREAD /* and has a batch */,
                       PUBLISH_HOLDS_KEY /* it has AFTER and an ORDERED key */, PUBLISH_NO_JOBS /* it has job options, and is a stream */,
-                      PUBLISH_OTHER_KEY /* its ID is in use with another key */, PUBLISH_CHECKED, PUBLISH_CONTESTED /* these answer MESSAGE_CHECK */ };
+                      PUBLISH_OTHER_KEY /* its ID is in use with another key */, PUBLISH_CHECKED, PUBLISH_CONTESTED /* these answer MESSAGE_CHECK */,
+                      PUBLISH_NO_GROUP /* other consumer groups could delete it before the one that it names exists */ };
 #define QUEUE_OTHER_KEY "-DUPLICATE this ID was used with another KEY a short time ago: nothing was stored, choose a new ID\r\n"
 #define QUEUE_NO_MEMORY "-OOM the topics have filled QUEUE_MEMORY: nothing was published, consume or cancel messages, or raise it\r\n"
 

@@ -137,6 +137,7 @@ void put_publish_refusal(struct buf *b, uint32_t cluster_version, enum publish_s
     case PUBLISH_BATCH_EXISTS:
     case PUBLISH_IS_SPREAD:
     case PUBLISH_HOLDS_KEY:
+    case PUBLISH_NO_GROUP:
     case PUBLISH_NO_JOBS:
         buf_append_str(b, job_refusal(st));
         break;
