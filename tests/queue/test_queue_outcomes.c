@@ -108,6 +108,9 @@ static void publish(struct trial *t)
         syn_assert(!waiting->was_delivered && waiting->options.unique.key == j->options.unique.key);
     } else if (status == PUBLISH_NO_BATCH) {
         syn_assert(queue_sm_deleted(t->w.sm, WORLD_TOPIC, j->last->name.partition, j->last->name.offset));
+    } else if (status == PUBLISH_NO_GROUP) {
+        const struct partition *p = topic_part(topic_find(t->w.sm, WORLD_TOPIC), it.partition);
+        syn_assert(p->n_positions > 0 && position_by_digest(p, j->options.group) == NULL);
     } else {
         syn_assert(status == PUBLISH_OK);
         j->name = (struct message_name){WORLD_TOPIC, it.partition, t->w.offset};
