@@ -29,12 +29,11 @@ nav:
       - docs/c-client.md
       - docs/promises.md
   - Use:
-      - docs/locks.md
-      - docs/queues.md
       - docs/tasks.md
-      - docs/jobs.md
       - docs/schedules.md
-      - docs/job-queues.md
+      - docs/job-libraries.md
+      - docs/queues.md
+      - docs/locks.md
       - docs/cache.md
       - docs/transactions.md
       - docs/pubsub.md

@@ -246,7 +246,7 @@ enum synaxis_status synaxis_queue_create(struct synaxis *client, const char *top
 enum synaxis_status synaxis_queue_alter(struct synaxis *client, const char *topic,
                                         const struct synaxis_topic_options *options);
 
-/* The limits of a consumer group over all its workers (docs/jobs.md). One that is 0 stays as it is. */
+/* The limits of a consumer group over all its workers (docs/queues.md). One that is 0 stays as it is. */
 struct synaxis_limits {
     uint64_t concurrency;  /* deliveries in flight */
     uint64_t rate, per_ms; /* deliveries that start in a period, which a rate requires */

@@ -157,9 +157,9 @@ def test_a_call_needs_the_rules_of_the_manual():
             pending.result()
             worker.stop()
 
-    manual = pathlib.Path(ROOT, 'docs/jobs.md').read_text('utf-8')
+    manual = pathlib.Path(ROOT, 'docs/queues.md').read_text('utf-8')
     roles = re.findall(r'synaxis user add \w+ render --role (\w+)$', manual, re.MULTILINE)
-    assert roles == ['caller', 'consumer'], f'docs/jobs.md has other commands for adding users: {roles}'
+    assert roles == ['caller', 'consumer'], f'docs/queues.md has other commands for adding users: {roles}'
     with steady_node() as (node, _):
         for role in *roles, 'producer':  # The APIs share the users, because passwords are slow to hash.
             subprocess.run([BINARY, 'user', 'add', role, 'render?', '--role', role, '--nodes', addresses(node)],

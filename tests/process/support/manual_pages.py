@@ -13,7 +13,7 @@ LANGUAGES = ('sh', 'python', 'js', 'java', 'go', 'c')
 # tests/packages/e2e.py runs these pages.
 ON_THREE_MACHINES = ('docs/install.md', 'docs/install-by-hand.md', 'docs/backup.md', 'docs/scaling.md', 'docs/standby.md')
 # The tests of these pages are in the default tier. The others have the tier of test_manual_examples.py.
-QUICK_PAGES = ('docs/jobs.md', 'docs/node-client.md', 'docs/python-client.md')
+QUICK_PAGES = ('docs/queues.md', 'docs/node-client.md', 'docs/python-client.md')
 
 
 @dataclass
