@@ -2,7 +2,6 @@
 import contextlib
 import inspect
 import itertools
-import logging
 import os
 import sys
 import traceback
@@ -11,10 +10,11 @@ from types import FrameType, TracebackType
 from typing import NoReturn
 
 from ._errors import lacks_room
+from ._log import logger
 from ._protocol import Command
 from ._time import DAY, Duration, milliseconds, seconds
 
-log = logging.getLogger('synaxis')
+log = logger('synaxis')
 
 REASON_LENGTH_MAX = 1024
 REASON_BYTES_MAX = 4096  # including the stack trace

@@ -2,14 +2,15 @@
 import contextlib
 import contextvars
 import json
-import logging
 import math
 import time
-from typing import TYPE_CHECKING, Any, NoReturn
+from collections.abc import Awaitable
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from ._channel import Kind, request
 from ._delivery import Delivery
 from ._errors import Error, StoppedError, may_pass
+from ._log import logger
 from ._outcome import RETRY_DELAY_MAX, DeadLetter, Retry, _leaves, _text, check_result, failure_reason
 from ._protocol import Command, as_dict, decode
 from ._result import RESULT_BYTES_MAX
@@ -20,7 +21,7 @@ from ._time import Duration, milliseconds, seconds
 if TYPE_CHECKING:
     from ._tasks import Tasks
 
-log = logging.getLogger('synaxis.tasks')
+log = logger('synaxis.tasks')
 
 CRASH_ATTEMPTS = 5  # A job that loses its worker gets at least this many attempts, whatever its retries.
 DEPLOYMENT_PAUSE_MIN, DEPLOYMENT_PAUSE_MAX = 1.0, 60.0  # how long a job is postponed by a worker that lacks its task
@@ -52,8 +53,16 @@ def strict_json(value: object, what: str) -> bytes:
     return data
 
 
+class Batch(NamedTuple):
+    """How many jobs a batch had, and how many of them have not succeeded."""
+    size: int
+    failed: int
+
+
 class RunningJob:
     """One attempt at a job, which current_job() returns and hooks receive. The first `attempt` is number 1."""
+
+    _is_test = False  # synaxis.testing runs the job, on the test's own thread.
 
     def __init__(self, app: 'Tasks', queue: str, delivery: Delivery, fields: dict[str, Any], topic_limit: int) -> None:
         self.id = delivery.id
@@ -88,6 +97,17 @@ class RunningJob:
         """True after the time limit, or if the job was cancelled or may have gone to another worker."""
         return self._delivery.tell_lost()
 
+    @property
+    def stopping(self) -> bool:
+        """True once the worker is stopping. A long job then stores its progress, and raises Postpone(0)."""
+        return bool(self._delivery.worker and self._delivery.worker.should_stop())
+
+    @property
+    def batch(self) -> Batch | None:
+        """The counts of the batch whose last step this job is, or else None."""
+        size, failed = (self.headers.get(f'synaxis-batch-{name}') for name in Batch._fields)
+        return Batch(int(size), int(failed)) if size and failed else None
+
     def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until `lost` is true, for at most `timeout`, and returns `lost`."""
         return run(self._delivery.wait_lost(math.inf if timeout is None else seconds('timeout', timeout)))
@@ -112,6 +132,14 @@ class RunningJob:
         import asyncio
         await asyncio.to_thread(self.progress, value)
 
+    def last_progress(self) -> Any:
+        """Returns the progress that was stored last, or None. Call it before progress() to resume an earlier attempt."""
+        return self._app.job(self.id).status().progress
+
+    async def alast_progress(self) -> Any:
+        import asyncio
+        return await asyncio.to_thread(self.last_progress)
+
     def __repr__(self) -> str:
         return f'<synaxis.RunningJob {self.task} {self.id}>'
 
@@ -122,33 +150,38 @@ class RunningJob:
 
     def _run(self) -> None:
         """Calls the task inside the hooks, and prepares the acknowledgement."""
-        token = _current.set(self)
         try:
-            self._parse()
-            if self._app._run_hooks:
-                self._call_in_hooks()
-            else:
-                self._call()
+            self._new_context().run(self._call_in_hooks)
         finally:
             self._has_ended = True
-            _current.reset(token)
         for queue, _ in self._chain:
             self._app.queue(queue)  # A transaction cannot create a topic.
 
-    def _parse(self) -> None:
+    def _new_context(self) -> contextvars.Context:
+        """Returns a context in which this job is the current one, and no earlier job has left anything."""
+        (context := contextvars.Context()).run(_current.set, self)
+        return context
+
+    def _check(self) -> None:
         if self._defect:
             raise DeadLetter(self._defect)
         if not self._function:
             self._refuse_unknown_task()
         if self.attempt > self._attempts_max:
             raise DeadLetter(f'the job has lost its worker in the last of its {self._attempts_max} attempts')
+        if self.attempt > 1 and self._delivery.previous == b'timeout':
+            log.warning('the job %s of %s has lost its worker in attempt %d, and is retried now', self.id, self.task,
+                        self.attempt - 1)
+
+    def _parse(self) -> None:
         try:
             call = json.loads(self._fields['payload'].decode())
-            self.args, self.kwargs = call['args'], call.get('kwargs', {})
-            if not (isinstance(self.args, list) and isinstance(self.kwargs, dict)):
+            args, kwargs = call['args'], call.get('kwargs', {})
+            if not (isinstance(args, list) and isinstance(kwargs, dict)):
                 raise TypeError
         except (TypeError, ValueError, LookupError, RecursionError):
             raise DeadLetter('the payload is not JSON of the form {"args": [...], "kwargs": {...}}') from None
+        self.args, self.kwargs = args, kwargs
 
     def _refuse_unknown_task(self) -> NoReturn:
         """Postpones the job for as long as it has existed, so that the pauses double while it waits for a deployment."""
@@ -157,6 +190,8 @@ class RunningJob:
         raise LookupError(f'this worker has no task named {self.task!r}: import the module that defines it')
 
     def _call_in_hooks(self) -> None:
+        self._check()
+        self._parse()
         with contextlib.ExitStack() as hooks:
             for hook in self._app._run_hooks:
                 hooks.enter_context(hook(self))
@@ -167,8 +202,7 @@ class RunningJob:
         assert self._function
         result = self._function(*self.args, **self.kwargs)
         if result is not None and hasattr(result, '__await__'):
-            from ._task_loop import run_on_loop
-            result = run_on_loop(result, self._delivery)
+            result = self._await(result, self._delivery)
         self._is_final = True
         if result is not None:
             check_result(result)
@@ -176,6 +210,10 @@ class RunningJob:
             self._delivery.result_options = [b'RESULT', strict_json(result, f'the result of the task {self.task!r}'),
                                              b'TYPE', b'json', b'OUTCOME', milliseconds(self._options.result_ttl)]
         self._is_final = False
+
+    def _await(self, work: Awaitable[object], delivery: Delivery) -> object:
+        from ._task_loop import run_on_loop
+        return run_on_loop(work, delivery)
 
     def _retry_delay(self, failure: BaseException) -> float | None:
         """Returns the pause before the next attempt, or None if the job has failed for good."""
@@ -191,18 +229,33 @@ class RunningJob:
         return None
 
     def _rejection(self, failure: BaseException) -> Command:
-        """Logs a failure, and returns the options of QUEUE.NACK."""
+        """Logs a failure, and returns the options of QUEUE.NACK. After a final one, it waits for the hooks."""
         is_deliberate = isinstance(failure, (Retry, DeadLetter))  # The reason of a plain handler has no type for these.
         prefix = self._app._scope_of(type(failure)) + (f'{type(failure).__name__}: ' if is_deliberate else '')
         reason: Command = ['REASON', prefix.encode() + failure_reason(failure)]
         if self._postponement:
-            log.warning('the job %s is postponed by %.0f s: %s', self.id, self._postponement, _text(failure))
+            log.warning('the job %s of %s is postponed by %.0f s: %s', self.id, self.task, self._postponement, _text(failure))
             return ['SILENT', 'DELAY', milliseconds(self._postponement), *reason]
         trace = None if is_deliberate else failure
         if (delay := self._retry_delay(failure)) is not None:
             log.warning('the job %s of %s has failed in attempt %d, and is retried in %g s: %s', self.id, self.task,
                         self.attempt, delay, _text(failure), exc_info=trace)
             return ['FAIL', 'DELAY', milliseconds(delay), *reason]
+        self._fail_for_good(failure, trace)
+        return ['FATAL', *reason]
+
+    def _fail_for_good(self, failure: BaseException, trace: BaseException | None = None) -> None:
+        """Logs a final failure, and calls the hooks of Tasks.on_failure()."""
         log.error('the job %s of %s has failed for good in attempt %d: %s', self.id, self.task, self.attempt,
                   _text(failure), exc_info=trace)
-        return ['FATAL', *reason]
+        if self.attempt > self._attempts_max + CRASH_ATTEMPTS:
+            return  # A hook that crashes every worker must not keep the job alive.
+        for hook in self._app._failure_hooks:
+            with contextlib.suppress(Exception):  # A malformed payload leaves the arguments empty.
+                self._parse()
+            try:
+                if hasattr(work := (context := self._new_context()).run(hook, self, failure), '__await__'):
+                    (unlimited := Delivery()).job = self  # The job's own time limit would cancel the hook.
+                    context.run(self._await, work, unlimited)
+            except BaseException:
+                log.exception('a hook of on_failure has failed for the job %s of %s', self.id, self.task)

@@ -74,7 +74,7 @@ class TaskWorker(Worker):
                 raise
             return await self._deal_with_refusal(job, error)
         if failure := next((reply for reply in replies if isinstance(reply, Error)), None):
-            log.error('the job %s of %s has failed for good, because a chained job was refused: %s', job.id, job.task, failure)
+            job._fail_for_good(type(failure)(f'a chained job was refused: {failure}', failure.code))
 
     async def reject(self, delivery: Delivery, failure: BaseException) -> None:
         await self.settle('QUEUE.NACK', delivery.receipt, *_job(delivery)._rejection(failure))

@@ -28,6 +28,7 @@ _Method = TypeVar('_Method', bound=Callable[..., Any])
 _Manager: TypeAlias = contextlib.AbstractContextManager[object]
 _EnqueueHook = TypeVar('_EnqueueHook', bound=Callable[[Call], Iterator[None] | _Manager])
 _RunHook = TypeVar('_RunHook', bound=Callable[[RunningJob], Iterator[None] | _Manager])
+_FailureHook = TypeVar('_FailureHook', bound=Callable[[RunningJob, BaseException], object])
 
 # One partition keeps the jobs in order. Each task has its own limit on attempts, which the workers enforce.
 _TOPIC_OPTIONS: Command = ['PARTITIONS', 1, 'MAXDELIVER', 0, 'COLOCATE']
@@ -85,6 +86,7 @@ class Tasks:
         self._schedules: dict[tuple[str, str], dict[str, Any]] = {}  # the arguments of Queue.schedule() by topic and name
         self._enqueue_hooks: list[Callable[[Call], _Manager]] = []
         self._run_hooks: list[Callable[[RunningJob], _Manager]] = []
+        self._failure_hooks: list[Callable[[RunningJob, BaseException], Any]] = []
         self._clients: dict[None, Client] = {}  # Threads agree on one client through setdefault().
         self.connect(nodes, **connection)
 
@@ -177,6 +179,17 @@ class Tasks:
     def around_run(self, hook: _RunHook) -> _RunHook:
         """Adds such a hook around each attempt. It runs on the job's thread, and must not suppress an exception."""
         self._run_hooks.append(_as_manager(hook))
+        return hook
+
+    def on_failure(self, hook: _FailureHook) -> _FailureHook:
+        """Adds a function, which may be async, that a worker calls with the job and the error of every final failure.
+
+        It runs at least once, before the job becomes a dead letter, and also after a time limit or a crash. Its own
+        errors are only logged.
+        """
+        if not callable(hook) or inspect.isgeneratorfunction(hook) or inspect.isasyncgenfunction(hook):
+            raise TypeError('on_failure needs a function that takes the job and the error, and does not yield')
+        self._failure_hooks.append(hook)
         return hook
 
     def work(self, queues: Iterable[str] | None = None, *, concurrency: int = 1, until_empty: bool = False,
