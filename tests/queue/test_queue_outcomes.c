@@ -282,7 +282,9 @@ static void check_outcome(struct trial *t, struct job *j)
 static void check_batch(struct trial *t, const struct job *last)
 {
     struct description d = queue_describe(t->w.sm, last->name, SLICE_NONE, t->w.time_ms, t->w.wall_ms);
-    syn_assert(d.row.has_batch == !queue_sm_deleted(t->w.sm, WORLD_TOPIC, last->name.partition, last->name.offset));
+    syn_assert(d.row.has_batch ==
+               batch_message_exists(t->w.sm, topic_part(topic_find(t->w.sm, WORLD_TOPIC), last->name.partition),
+                                    last->name.offset));
     syn_assert(!d.row.has_batch || (d.row.ended == last->ended && d.row.failed == last->failed));
     syn_assert(last->outcome != 0 || (d.state.state == JOB_WAITING) == (last->ended < last->options.batch_size));
     syn_assert(last->outcome != 0 || d.state.state != JOB_DELAYED);

@@ -167,11 +167,21 @@ static void remove_batch(struct queue_sm *sm, struct partition *p, struct index_
     rows_remove(&p->jobs->tables[JOB_BATCH_BY_OFFSET], index.key);
 }
 
+bool batch_message_exists(const struct queue_sm *sm, const struct partition *p, uint64_t offset)
+{
+    list_each (it, &p->positions_all) {
+        if (pend_find(CONTAINER_OF(it, struct position, all), offset) != NULL) {
+            return true;
+        }
+    }
+    return !queue_sm_deleted(sm, p->topic->id, p->number, offset);
+}
+
 void batches_settle(struct queue_sm *sm, struct partition *p, uint64_t from, uint64_t to)
 {
     for (const struct index_row *at; (at = rows_from(job_table(p, JOB_BATCH_BY_OFFSET), from)) && at->key < to;) {
         from = at->key + 1;
-        if (queue_sm_deleted(sm, p->topic->id, p->number, at->key)) {
+        if (!batch_message_exists(sm, p, at->key)) {
             remove_batch(sm, p, *at);
         }
     }

@@ -46,6 +46,9 @@ const struct batch_row *batch_at(const struct queue_sm *sm, const struct partiti
 /* Returns true if the message is the last one of an open batch. */
 bool batch_holds(const struct queue_sm *sm, const struct partition *p, uint64_t offset);
 
+/* Returns true if a last message is stored. One that XDEL has deleted in flight counts, because it can be redriven. */
+bool batch_message_exists(const struct queue_sm *sm, const struct partition *p, uint64_t offset);
+
 /* These remove the batches whose last messages in [from, to) are no longer stored, and all those of a partition. */
 void batches_settle(struct queue_sm *sm, struct partition *p, uint64_t from, uint64_t to);
 void batches_remove_all(struct queue_sm *sm, struct partition *p);

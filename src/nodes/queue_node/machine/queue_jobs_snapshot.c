@@ -181,7 +181,7 @@ static void check_partition(const struct queue_sm *sm, const struct part_jobs *j
         syn_assert(!queue_sm_deleted(sm, p->topic->id, p->number, row->offset));
     }
     rows_each (struct index_row, row, &tables[JOB_BATCH_BY_OFFSET]) {
-        syn_assert(!queue_sm_deleted(sm, p->topic->id, p->number, row->key));
+        syn_assert(batch_message_exists(sm, p, row->key));
     }
 }
 
