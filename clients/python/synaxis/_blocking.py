@@ -194,7 +194,7 @@ class Queue:
             time_limit: After this time, the delivery has failed, and Message.lost is true. A thread that still runs
                 half a second later is left alone, and another takes its place.
             stop: The worker stops when this is set. Without it, a worker on the main thread stops at the first SIGINT
-                or SIGTERM, and a second signal has its usual effect.
+                or SIGTERM, and a signal that follows after more than a second has its usual effect.
             isolate: A message whose previous delivery timed out may have crashed its worker. Unless this is False, its
                 last delivery runs alone, so that another crash makes no other message a dead letter.
         """

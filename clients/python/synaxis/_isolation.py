@@ -32,7 +32,7 @@ def _remember(times: dict[str, float], message_id: str) -> float:
 
 
 class Isolation:
-    """Decides which deliveries a worker keeps, and when they start. Its consumers' threads share it."""
+    """Decides which deliveries a worker keeps, and when they start. The threads of all its queues share it."""
 
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
@@ -49,6 +49,10 @@ class Isolation:
     @property
     def is_paused(self) -> bool:
         return now() < self._last_started_at + PAUSE_MAX
+
+    @property
+    def is_pause_half_over(self) -> bool:
+        return self._last is not None and now() >= self._last_started_at + PAUSE_MAX / 2
 
     def begin_request(self) -> bool:
         """Returns whether a consumer may ask for messages. If so, it calls end_request() after admitting them."""

@@ -1,11 +1,13 @@
 """Starts, replaces and kills the processes of the worker command (docs/internals/libraries.md, "Tasks")."""
 import argparse
+import atexit
 import contextlib
 import glob
 import math
 import multiprocessing
 import multiprocessing.connection
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -14,18 +16,22 @@ from ._channel import Kind, request
 from ._delivery import Delivery
 from ._errors import Error
 from ._handling import time_limit_error
+from ._outcome import DeadLetter
+from ._process_group import kill_group, reap_orphans
 from ._protocol import Command
 from ._runtime import run
+from ._signals import ECHO_TIME, catch
 from ._task_options import GROUP
 from ._task_run import RunningJob, log
 from ._tasks import Tasks
 from ._time import DAY, TICK, milliseconds, now
 from ._worker import CONCURRENCY_MAX, VISIBILITY_MIN
-from ._worker_process import EXIT_FATAL, TimedJob, load, serve
+from ._worker_process import EXIT_FATAL, JobReport, load, serve
 
 SILENCE_MIN = 1.0  # A process that has sent nothing for this long cannot deal with an overdue job itself.
 RESTART_PAUSE = 1.0  # the wait before a process that has died is replaced
 REQUEST_TIMEOUT = 5.0
+THREAD_NAME = 'synaxis-supervisor'
 PROCESSES_FACTOR = 3  # With those that retire, there are at most this many times --processes.
 
 
@@ -70,6 +76,11 @@ def _cpu_by_thread(pid: int | None) -> dict[int, int]:
     return ticks
 
 
+def _start(function: Callable[..., object], *arguments: object) -> None:
+    """Calls a function on a thread, for which the supervisor waits before it exits."""
+    threading.Thread(target=function, args=arguments, name=THREAD_NAME, daemon=True).start()
+
+
 class _Child:
     """A worker process, and what it has reported."""
 
@@ -80,12 +91,15 @@ class _Child:
         self.process = context.Process(target=serve, args=(loader, settings, its_end))
         self.process.start()
         its_end.close()
+        assert self.process.pid
+        self.pid = self.process.pid
         self.held: dict[str, dict[bytes, float]] = {}  # the visibility timeouts by topic and receipt
         self.names: dict[str, list[str]] = {}  # the consumers by topic
-        self.timed: dict[tuple[str, bytes], tuple[float, TimedJob]] = {}  # with their deadlines, by topic and receipt
+        self.timed: dict[tuple[str, bytes], tuple[float, JobReport]] = {}  # with their deadlines, by topic and receipt
+        self.last: dict[tuple[str, bytes], JobReport] = {}  # The topic's own limit allows these no further delivery.
         self.heard_at = self.extended_at = now()
         self.kill_at = math.inf
-        self.is_retiring = self.is_hung = self.has_ended = False
+        self.is_retiring = self.is_hung = self.has_leaked = self.has_ended = False
         self._grace = settings['grace']
         self._ticks: dict[int, int] | None = None  # These were read when the process had become silent.
 
@@ -98,6 +112,11 @@ class _Child:
     def _apply(self, kind: str, *details: Any) -> None:
         if kind == 'holds':
             self.held, self.names = details
+            self.last = {key: job for key, job in self.last.items() if key[1] in self.held[key[0]]}
+        elif kind == 'last':
+            self.last[details[0], details[1]] = details[2]
+        elif kind == 'leaks':
+            self.has_leaked = True
         elif kind == 'received':
             self.held.setdefault(details[0], {}).update(details[1])
             self.names[details[0]] = details[2]
@@ -120,7 +139,7 @@ class _Child:
         """Returns True if the process has had its time, or if an abandoned job may have taken the GIL since."""
         return now() >= self.kill_at or (self.is_hung and now() >= self.heard_at + SILENCE_MIN + self._grace)
 
-    def overrunning(self) -> list[tuple[bytes, TimedJob]]:
+    def overrunning(self) -> list[tuple[bytes, JobReport]]:
         """Returns the jobs for which a silent process must be killed.
 
         If the thread that has used the most CPU during the silence runs a job with a time limit, it has the GIL, and
@@ -145,27 +164,37 @@ class _Supervisor:
         self._app = load(loader, settings)
         self._children: list[_Child] = []
         self._wanted: int = settings['processes']
-        self._signals = self._exit_code = 0
+        self._exit_code = 0
+        self._signalled_at = math.inf
         self._start_at = -math.inf
-        self._is_stopping = self._is_full = False
+        self._is_stopping = self._is_full = self._is_impatient = False
 
     def run(self) -> int:
-        for number in signal.SIGINT, signal.SIGTERM:
-            signal.signal(number, self._on_signal)
+        numbers = [signal.SIGINT, signal.SIGTERM]
+        if sys.platform != 'win32' and signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # nohup has not been used.
+            numbers.append(signal.SIGHUP)
+        catch(numbers, self._on_signal)
+        for number in numbers:  # Python removes its handlers before it exits, and an echo would change the exit code.
+            atexit.register(signal.signal, number, signal.SIG_IGN)
         log.info('serving %s with %d processes, each at concurrency %d', ', '.join(self._app._queues(self._settings['queues'])),
                  self._wanted, self._settings['concurrency'])
         try:
             while self._wanted or self._children:
-                if (self._signals or self._exit_code) and not self._is_stopping:
+                if (self._signalled_at < math.inf or self._exit_code) and not self._is_stopping:
                     self._stop()
                 while self._may_start():
                     self._children.append(_Child(self._loader, self._settings))
                 multiprocessing.connection.wait([child.pipe for child in self._children], TICK)
                 for child in list(self._children):
                     self._check(child)
+                reap_orphans({child.pid for child in self._children})
         finally:
             for child in self._children:
                 child.process.terminate()
+        deadline = now() + self._settings['grace'] + REQUEST_TIMEOUT  # A failure hook may never return.
+        for thread in threading.enumerate():
+            if thread.name == THREAD_NAME:
+                thread.join(deadline - now())
         return self._exit_code
 
     def _may_start(self) -> bool:
@@ -179,8 +208,9 @@ class _Supervisor:
         self._is_full = serving < self._wanted and not has_room
         return serving < self._wanted and has_room and now() >= self._start_at
 
-    def _on_signal(self, *_: object) -> None:
-        self._signals += 1
+    def _on_signal(self, _: int) -> None:
+        self._signalled_at = min(self._signalled_at, now())
+        self._is_impatient = now() >= self._signalled_at + ECHO_TIME
 
     def _stop(self) -> None:
         log.info('stopping: running jobs have %g s to finish, unless a second signal arrives', self._settings['grace'])
@@ -194,7 +224,7 @@ class _Supervisor:
         child.read()
         if not is_alive:
             self._bury(child)
-        elif (overrunning := child.overrunning()) or child.is_due() or self._signals > 1:
+        elif (overrunning := child.overrunning()) or child.is_due() or self._is_impatient:
             self._kill(child, overrunning)
         elif child.timed or child.is_hung:
             self._stand_in(child)
@@ -208,27 +238,27 @@ class _Supervisor:
                        for topic, held in child.held.items() for receipt, timeout in held.items())
             self._send(self._leaving(child, child.held))
 
-    def _kill(self, child: _Child, overrunning: list[tuple[bytes, TimedJob]]) -> None:
+    def _kill(self, child: _Child, overrunning: list[tuple[bytes, JobReport]]) -> None:
         """Kills a process, fails the jobs that are to blame, and returns the others without counting their attempts."""
         log.warning('killing the process %d, because %s', child.process.pid,
                     'a job has overrun its time limit' if overrunning else 'its jobs have not finished')
         child.process.kill()
+        kill_group(child.pid)
         child.process.join()
         self._forget(child)
-        if self._signals and not child.has_ended and any(child.held.values()):
+        if self._signalled_at < math.inf and not child.has_ended and any(child.held.values()):
             self._exit_code = 1
-        rejections: list[Command] = []
         kept: dict[str, list[bytes]] = {}
         for receipt, timed in overrunning:
-            delivery = Delivery(id=timed.id, receipt=receipt, number=timed.attempt)
-            job = RunningJob(self._app, timed.topic, delivery, timed.fields, timed.topic_limit)
-            rejections.append(['QUEUE.NACK', timed.topic, 'GROUP', GROUP, receipt, *job._rejection(time_limit_error())])
+            _start(self._fail, receipt, timed, time_limit_error())
             kept.setdefault(timed.topic, []).append(receipt)
-        self._send([*rejections, *self._leaving(child, kept)])
+        self._send(self._leaving(child, kept))
 
     def _bury(self, child: _Child) -> None:
         """Deals with a process that has exited."""
         self._forget(child)
+        if child.timed or child.is_hung or child.has_leaked or not child.has_ended:
+            kill_group(child.pid)
         if child.process.exitcode == EXIT_FATAL:
             self._exit_code = 1
         elif child.has_ended:
@@ -237,9 +267,11 @@ class _Supervisor:
         elif child.names or not self._is_stopping:
             log.error('the process %d has died with the exit code %s', child.process.pid, child.process.exitcode)
             self._start_at = now() + RESTART_PAUSE
+            for (_, receipt), last in child.last.items():
+                _start(self._fail, receipt, last, DeadLetter(f'the job has lost its worker in the last of its {last.attempt} attempts'))
             # Its deliveries time out at once. Unlike a rejection, that lets the next worker suspect them of the crash.
             self._send(['QUEUE.EXTEND', topic, 'GROUP', GROUP, receipt, 1]
-                       for topic, held in child.held.items() for receipt in held)
+                       for topic, held in child.held.items() for receipt in held if (topic, receipt) not in child.last)
 
     def _forget(self, child: _Child) -> None:
         child.read()
@@ -250,15 +282,26 @@ class _Supervisor:
         return [['QUEUE.LEAVE', topic, 'GROUP', GROUP, 'CONSUMER', name, 'KEEP', *kept.get(topic, ())]
                 for topic, names in child.names.items() for name in names]
 
-    def _send(self, commands: Iterable[Command]) -> None:
-        """Sends commands on a thread, for which the interpreter waits before it exits."""
-        if listed := list(commands):
-            threading.Thread(target=self._execute, args=(listed,), name='synaxis-supervisor').start()
+    def _fail(self, receipt: bytes, report: JobReport, failure: Exception) -> None:
+        """Fails the job of a dead process, unless it has just ended. That may run the application's failure hooks."""
+        if self._execute([['QUEUE.EXTEND', report.topic, 'GROUP', GROUP, receipt, milliseconds(report.visibility)]]):
+            delivery = Delivery(id=report.id, receipt=receipt, number=report.attempt)
+            job = RunningJob(self._app, report.topic, delivery, report.fields, report.topic_limit)
+            self._execute([['QUEUE.NACK', report.topic, 'GROUP', GROUP, receipt, *job._rejection(failure)]])
 
-    def _execute(self, commands: list[Command]) -> None:
+    def _send(self, commands: Iterable[Command]) -> None:
+        if listed := list(commands):
+            _start(self._execute, listed)
+
+    def _execute(self, commands: list[Command]) -> bool:
+        """Returns True if the cluster has accepted all of the commands."""
+        are_accepted = True
         for command in commands:
             try:
                 run(request(self._app.client._cluster, Kind.IDEMPOTENT, command, timeout=REQUEST_TIMEOUT))
             except Error as error:
                 if error.code != 'STALERECEIPT':
-                    return log.warning('the jobs of a process are left to time out: %s', error)
+                    log.warning('the jobs of a process are left to time out: %s', error)
+                    return False
+                are_accepted = False
+        return are_accepted

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from ._blocking import Schedule
 from ._delivery import Delivery, acknowledgements
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError, StoppedError, may_pass
+from ._isolation import Isolation
 from ._protocol import as_dict
 from ._runtime import Stop, run
 from ._task_options import GROUP
@@ -23,6 +24,12 @@ if TYPE_CHECKING:
 
 START_PAUSE = 1.0
 EMPTY_INTERVAL = 0.02
+
+
+def enable_loggers() -> None:
+    """Undoes what dictConfig() does by default to the library's loggers, merely because they were created before it."""
+    for name in 'synaxis', log.name:
+        logging.getLogger(name).disabled = False
 
 
 class Watcher:
@@ -47,8 +54,10 @@ class TaskWorker(Worker):
     """Runs the jobs of one queue, and commits their chains with their acknowledgements."""
 
     def __init__(self, app: 'Tasks', topic: str, concurrency: int, visibility: Duration | None, stop: Stop,
-                 watcher: Watcher) -> None:
+                 watcher: Watcher, shared: Isolation | None) -> None:
         super().__init__(app.client._cluster, topic, GROUP, self._invoke, concurrency, visibility, None, True, stop)
+        if shared:
+            self.isolates, self.isolation = True, shared
         self.received = 0
         self._app = app
         self._watcher = watcher
@@ -93,6 +102,8 @@ class TaskWorker(Worker):
 
     async def _invoke(self, fields: dict[str, Any], delivery: Delivery) -> tuple[object, BaseException | None]:
         job, is_timed, began = _job(delivery), delivery.time_limit < math.inf, now()
+        if delivery.previous == b'timeout' and job.attempt <= job._attempts_max:
+            log.warning('the job %s of %r has lost its worker, and is retried in attempt %d', job.id, job.task, job.attempt)
         try:
             with delivery.timed():
                 if is_timed:
@@ -123,12 +134,15 @@ class Crew:
         self._empty_after = -1  # The queues were last seen empty after this many jobs had been received.
 
     def run(self, concurrency: int, visibility: Duration | None, until_empty: bool) -> None:
+        enable_loggers()
         threads: list[threading.Thread] = []
         try:
             for queue in self._queues:
                 self._persist(lambda: self._prepare(queue, with_schedules=not until_empty))
             if not self._should_stop():
-                self._workers = [TaskWorker(self._app, queue, concurrency, visibility, self._should_stop, self._watcher)
+                # A crash strikes the jobs of all queues, so a last attempt must run apart from all of them.
+                shared = Isolation(self._app.client._cluster.runtime) if len(self._queues) > 1 else None
+                self._workers = [TaskWorker(self._app, queue, concurrency, visibility, self._should_stop, self._watcher, shared)
                                  for queue in self._queues]
             for worker in self._workers:
                 threads.append(threading.Thread(target=self._work, args=(worker,), name='synaxis-queue', daemon=True))

@@ -5,6 +5,7 @@ A job that keeps the GIL silences the whole process, so the supervisor learns of
 import importlib
 import logging
 import math
+import multiprocessing
 import os
 import signal
 import sys
@@ -15,8 +16,10 @@ from typing import Any, NamedTuple
 
 from ._delivery import Delivery
 from ._errors import Error
+from ._process_group import has_children, kill_group, lead_group
+from ._signals import catch
 from ._task_run import RunningJob, log
-from ._task_worker import Crew, TaskWorker, Watcher
+from ._task_worker import Crew, TaskWorker, Watcher, enable_loggers
 from ._tasks import Tasks
 from ._time import now
 
@@ -24,15 +27,21 @@ EXIT_FATAL = 78  # Another process would fail in the same way.
 LOG_FORMAT = '%(asctime)s %(levelname)s [%(process)d] %(name)s: %(message)s'
 
 
-class TimedJob(NamedTuple):
-    """What the supervisor needs in order to fail a job that has overrun."""
+class JobReport(NamedTuple):
+    """What the supervisor needs in order to fail a job that has overrun or crashed."""
     topic: str
     id: str
     attempt: int
     fields: dict[str, Any]
     topic_limit: int
     time_limit: float
+    visibility: float
     thread_id: int
+
+
+def _report(job: RunningJob) -> JobReport:
+    return JobReport(job.queue, job.id, job.attempt, job._fields, job._attempts_max, job._delivery.time_limit,
+                     job._delivery.visibility, threading.get_native_id())
 
 
 def import_app(name: str) -> Tasks:
@@ -52,6 +61,7 @@ def import_app(name: str) -> Tasks:
 def load(loader: Callable[[], Tasks], settings: dict[str, Any]) -> Tasks:
     """Imports the application, and logs to stderr unless that has configured logging."""
     app = loader()
+    enable_loggers()
     if not log.hasHandlers():
         logger = logging.getLogger(settings.get('logger'))
         logger.addHandler(handler := logging.StreamHandler())
@@ -89,16 +99,19 @@ class _Reporter(Watcher):
             self._latest[threading.get_ident()] = deliveries
             self._send('received', worker.topic, {delivery.receipt: delivery.visibility for delivery in deliveries},
                        _names(worker))
+            for delivery in deliveries:
+                if delivery.job and delivery.number >= (worker.max_deliveries or math.inf):
+                    self._send('last', worker.topic, delivery.receipt, _report(delivery.job))
             self._jobs += len(deliveries)
-            if not self.is_stopping and self._jobs >= (self._settings['max_jobs'] or math.inf):
+            if self._jobs >= (self._settings['max_jobs'] or math.inf):
                 self._retire(f'it has taken {self._jobs} jobs')
 
     def on_timed(self, job: RunningJob, is_running: bool) -> None:
-        delivery = job._delivery
-        details = TimedJob(job.queue, job.id, job.attempt, {**job._fields, 'payload': b''}, job._attempts_max,
-                           delivery.time_limit, threading.get_native_id()) if is_running else None
         (self._timed.add if is_running else self._timed.discard)(job)
-        self._send('timed', job.queue, delivery.receipt, details)
+        self._send('timed', job.queue, job._delivery.receipt, _report(job) if is_running else None)
+        if not is_running and job._delivery.is_overdue and has_children():  # Cancelling a task ends no subprocess.
+            self._send('leaks')
+            self._retire('a job may have left a subprocess at its time limit')
 
     def on_tick(self, workers: list[TaskWorker]) -> None:
         with self._mutex:
@@ -114,6 +127,8 @@ class _Reporter(Watcher):
             self._retire('a job has ignored its time limit')
         elif self._is_hung:
             self._watch_loop([one for worker in workers for one in worker.deliveries() if not one.abandoned])
+        elif any(worker.isolation.is_pause_half_over for worker in workers):
+            self._retire("a job's last attempt must stay apart from other jobs")
         elif not self.is_stopping and self._settings['max_memory'] and self._jobs:
             if (memory := _memory_mib()) > self._settings['max_memory']:
                 self._retire(f'it uses {memory:.0f} MiB')
@@ -129,14 +144,16 @@ class _Reporter(Watcher):
             self._send('stuck')
 
     def _retire(self, reason: str) -> None:
-        self.is_stopping = True
-        self._send('retires', reason)
+        if not self.is_stopping:
+            self.is_stopping = True
+            self._send('retires', reason)
 
     def _send(self, *message: object) -> None:
         try:
             with self._mutex:
                 self._pipe.send(message)
         except OSError:  # The supervisor has died.
+            kill_group(os.getpid())
             self.is_stopping = True
 
 
@@ -145,10 +162,11 @@ def _names(worker: TaskWorker) -> list[str]:
 
 
 def serve(loader: Callable[[], Tasks], settings: dict[str, Any], pipe: Connection) -> None:
-    """Is the main function of a worker process. SIGTERM stops it gracefully, and only the supervisor acts on Ctrl-C."""
+    """Is the main function of a worker process. SIGINT or SIGTERM stops it gracefully."""
     reporter = _Reporter(pipe, settings)
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGTERM, lambda *_: setattr(reporter, 'is_stopping', True))
+    catch((signal.SIGINT, signal.SIGTERM), lambda _: setattr(reporter, 'is_stopping', True))
+    lead_group()
+    multiprocessing.set_start_method(None, force=True)  # The supervisor's choice would apply to the tasks' children too.
     try:
         app = load(loader, settings)
         crew = Crew(app, app._queues(settings['queues']), lambda: reporter.is_stopping, reporter)

@@ -106,7 +106,7 @@ def test_a_message_in_a_lost_reply_comes_back_before_its_visibility_timeout():
 def test_a_signal_lets_the_running_handler_finish():
     def handler(message):
         os.kill(os.getpid(), signal.SIGTERM)
-        wait_for('the signal to be handled', lambda: signal.getsignal(signal.SIGTERM) == signal.SIG_DFL)
+        wait_for('the signal to be handled', message._delivery.worker.should_stop)
         finished.append(message.payload)
 
     with one_node() as (_, client):
@@ -114,6 +114,7 @@ def test_a_signal_lets_the_running_handler_finish():
         mail.publish('text')
         mail.work(handler, concurrency=2, visibility=LONG)
         assert finished == [b'text'] and remaining(client, 'mail') == []
+        assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
 
 
 def test_a_process_that_a_handler_forks_can_be_terminated_or_exit():

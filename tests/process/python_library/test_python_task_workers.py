@@ -85,20 +85,15 @@ def test_the_manuals_first_task_and_ctrl_c():
         assert 'of resize has returned' in project.log() and 'Traceback' not in project.log()
 
 
-def test_a_second_signal_returns_the_jobs_and_an_orphan_stops():
+def test_a_second_request_to_stop_returns_the_jobs():
     with shop() as (app, project):
         with project.started(*WORKER, '--grace', str(LONG), '--visibility', str(LONG)) as worker:
             job, _ = held(app)
             worker.terminate()
             wait_for('the stop', lambda: 'stopping' in project.log(), PATIENCE)
-            worker.terminate()
-            assert worker.wait(PATIENCE) == 1
+            wait_for('a signal that is no echo', lambda: worker.terminate() or worker.poll() is not None, PATIENCE)
+            assert worker.returncode == 1
             assert (job.status().state, job.status().attempts) == ('ready', 0)
-        (project.folder / 'release').touch()
-        with project.started(*WORKER) as worker:
-            pid = job.result(PATIENCE)
-            worker.kill()
-            wait_for('the end of the orphan', lambda: is_gone(pid), PATIENCE)
 
 
 def check_overrun(call, *flags, limit=0.5, **options):
