@@ -5,7 +5,7 @@ package opentelemetry-api, and uses whichever SDK and exporter you have configur
 """
 from collections.abc import Iterator
 
-from opentelemetry import propagate, trace
+from opentelemetry import context, propagate, trace
 
 import synaxis
 
@@ -24,7 +24,12 @@ def trace_tasks(app: synaxis.Tasks) -> None:
 
     @app.around_run
     def process(job: synaxis.RunningJob) -> Iterator[None]:
-        # The span records the task's exception, if any.
-        with tracer.start_as_current_span(f'process {job.task}', propagate.extract(job.headers), trace.SpanKind.CONSUMER,
-                                          {**attributes(job.queue), 'messaging.message.id': job.id}):
-            yield
+        # Attaching the producer's context gives its baggage to the task, and to the jobs that this enqueues.
+        token = context.attach(propagate.extract(job.headers))
+        try:
+            # The span records the task's exception, if any.
+            with tracer.start_as_current_span(f'process {job.task}', kind=trace.SpanKind.CONSUMER,
+                                              attributes={**attributes(job.queue), 'messaging.message.id': job.id}):
+                yield
+        finally:
+            context.detach(token)

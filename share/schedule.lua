@@ -299,6 +299,8 @@ function operations.remove()
   return 1
 end
 
+function operations.headers() return schedule and schedule.headers or {} end
+
 function operations.list()
   local rows = {}
   for i = 3, #fields, 2 do

@@ -24,16 +24,17 @@ from ._outcome import DeadLetter, Postpone, Retry
 from ._schedule import ScheduleInfo
 from ._status import Counts, MessageState
 from ._task import Call, Task
+from ._task_batch import Jobs
 from ._task_run import Batch, RunningJob, current_job
 from ._tasks import Tasks
 from ._time import Duration
 
 __version__ = '0.11.0'
 __all__ = ['Batch', 'Cache', 'Call', 'Client', 'CommitError', 'Counts', 'DeadLetter', 'DeadMessage', 'DeniedError',
-           'Duration', 'Election', 'Error', 'Failure', 'Job', 'JobError', 'JobStatus', 'JobTimeoutError', 'Leader',
-           'Lock', 'LockLostError', 'LockedError', 'Message', 'MessageState', 'Postpone', 'Queue', 'RefusedError',
-           'Retry', 'RunningJob', 'Schedule', 'ScheduleInfo', 'StoppedError', 'Task', 'Tasks', 'UnavailableError',
-           'UnknownOutcomeError', 'connect', 'current_job']
+           'Duration', 'Election', 'Error', 'Failure', 'Job', 'JobError', 'JobStatus', 'JobTimeoutError', 'Jobs',
+           'Leader', 'Lock', 'LockLostError', 'LockedError', 'Message', 'MessageState', 'Postpone', 'Queue',
+           'RefusedError', 'Retry', 'RunningJob', 'Schedule', 'ScheduleInfo', 'StoppedError', 'Task', 'Tasks',
+           'UnavailableError', 'UnknownOutcomeError', 'connect', 'current_job']
 
 if TYPE_CHECKING:
     from . import asyncio as asyncio, testing as testing  # noqa: F401

@@ -15,6 +15,7 @@ from ._delivery import Delivery
 from ._election import BaseElection, Leader
 from ._endpoint import FilePath, endpoints
 from ._errors import StoppedError
+from ._json import Codec, DecodeHook, EncodeHook
 from ._lock import BaseLock, Renewer, acquire, election_mode, lock_mode, semaphore_mode
 from ._message import BaseMessage, message_from_reply
 from ._protocol import OMITTED, Command, Value
@@ -279,7 +280,8 @@ class Client:
 def connect(nodes: str | Iterable[str] | None = None, *, user: str | None = None, password: str | None = None,
             tls: bool | ssl.SSLContext = False, tls_ca: FilePath | None = None, tls_cert: FilePath | None = None,
             tls_key: FilePath | None = None, database: int | None = None, timeout: Duration = 30,
-            tls_server_name: str | None = None, client_name: str | None = None) -> Client:
+            tls_server_name: str | None = None, client_name: str | None = None, encode: EncodeHook | None = None,
+            decode: DecodeHook | None = None) -> Client:
     """Connects to the first node that answers, and logs in.
 
     Args:
@@ -297,6 +299,8 @@ def connect(nodes: str | Iterable[str] | None = None, *, user: str | None = None
         tls_server_name: The name that the nodes' certificates must have, for example behind a tunnel. It turns TLS on.
             The default is $SYNAXIS_TLS_SERVER_NAME, or else each node's host.
         client_name: CLIENT LIST shows this for every connection, and the console for every worker.
+        encode: This receives each value that JSON would not restore, and returns one that it would, or raises.
+        decode: This receives each JSON object that arrives, and returns it or the value that it stands for.
     """
     targets = endpoints(nodes, user, password, tls, tls_ca, tls_cert, tls_key, tls_server_name, database, client_name)
-    return Client(run(connected(Cluster(targets, timeout, BlockingRuntime()))))
+    return Client(run(connected(Cluster(targets, timeout, BlockingRuntime(), Codec(encode, decode)))))

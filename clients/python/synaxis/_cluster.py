@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from ._connection import Connection, LinkError, OnStall
 from ._endpoint import Endpoint
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError
+from ._json import NO_HOOKS, Codec
 from ._process import Process, this_process
 from ._protocol import Value, as_dict
 from ._routes import Routes
@@ -241,7 +242,8 @@ class Cluster:
     Nothing waits while it holds a mutex here, because a mutex from before gevent's patches would block every greenlet.
     """
 
-    def __init__(self, endpoints: Iterable[Endpoint], timeout: Duration, runtime: Runtime) -> None:
+    def __init__(self, endpoints: Iterable[Endpoint], timeout: Duration, runtime: Runtime, codec: Codec = NO_HOOKS) -> None:
+        self.codec = codec
         self.timeout = seconds('timeout', timeout, 0.1, TIMEOUT_MAX)
         self.runtime = runtime
         self.nodes = [Node(endpoint, runtime) for endpoint in endpoints]

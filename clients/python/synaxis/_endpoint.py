@@ -3,7 +3,7 @@ import ipaddress
 import os
 import re
 import ssl
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TypeAlias
 from urllib.parse import unquote
@@ -68,17 +68,22 @@ class Endpoint:
     client_name: str | None
 
 
+# These belong to synaxis.testing. The login and TLS settings in the environment are meant for another cluster.
+test_servers: set[Address] = set()
+
+
 def endpoints(nodes: str | Iterable[str] | None, user: str | None, password: str | None, tls: bool | ssl.SSLContext,
               ca: FilePath | None, cert: FilePath | None, key: FilePath | None, server_name: str | None,
               database: int | None, client_name: str | None) -> list[Endpoint]:
     addresses, url_user, url_password = _parse_nodes(os.environ.get('SYNAXIS_NODES', '') if nodes is None else nodes)
     database = _choose_database(addresses, database)
-    server_name = server_name or os.environ.get('SYNAXIS_TLS_SERVER_NAME')
-    settings = _tls_settings(addresses, tls, ca, cert, key, server_name)
+    environment: Mapping[str, str] = {} if test_servers.issuperset(addresses) else os.environ
+    server_name = server_name or environment.get('SYNAXIS_TLS_SERVER_NAME')
+    settings = _tls_settings(addresses, tls, ca, cert, key, server_name, environment.get('SYNAXIS_TLS_CA'))
     if user is None:
-        user = url_user or os.environ.get('SYNAXIS_USER')
+        user = url_user or environment.get('SYNAXIS_USER')
     if password is None:
-        password = url_password or os.environ.get('SYNAXIS_PASSWORD', '')
+        password = url_password or environment.get('SYNAXIS_PASSWORD', '')
     password = password.rstrip('\r\n')  # A password that was read from a file may end with a newline.
     if client_name and not re.fullmatch('[!-~]+', client_name):
         raise ValueError('client_name must consist of printable ASCII characters other than the space')
@@ -119,7 +124,7 @@ def _choose_database(addresses: list[Address], given: int | None) -> int:
 
 
 def _tls_settings(addresses: list[Address], tls: bool | ssl.SSLContext, ca: FilePath | None, cert: FilePath | None,
-                  key: FilePath | None, server_name: str | None) -> ssl.SSLContext | TlsFiles | None:
+                  key: FilePath | None, server_name: str | None, default_ca: str | None) -> ssl.SSLContext | TlsFiles | None:
     """Returns the caller's context, the files to make one from, or None if TLS is off."""
     if isinstance(tls, ssl.SSLContext):
         if ca or cert or key:
@@ -127,7 +132,7 @@ def _tls_settings(addresses: list[Address], tls: bool | ssl.SSLContext, ca: File
         return tls
     if key and not cert:
         raise ValueError('tls_key needs tls_cert')
-    ca = ca or os.environ.get('SYNAXIS_TLS_CA')
+    ca = ca or default_ca
     if not (tls or ca or cert or server_name or any(address.wants_tls for address in addresses)):
         return None
     # A private CA's certificates seldom list loopback addresses. A public one signs for anybody, so the name matters.

@@ -130,8 +130,9 @@ async def _reject(worker: 'Worker', delivery: Delivery, failure: BaseException) 
 
 def _note_result(delivery: Delivery, result: object, failure: BaseException | None) -> None:
     """Prepares the acknowledgement of a plain handler. A task's job has done that itself."""
-    if delivery.has_outcome and not delivery.job:
-        delivery.result_options = result_options(result) if failure is None else ['RESULT', failure_reason(failure), 'TYPE', 'error']
+    if delivery.has_outcome and delivery.worker and not delivery.job:
+        delivery.result_options = (result_options(result, delivery.worker.cluster.codec) if failure is None
+                                   else ['RESULT', failure_reason(failure), 'TYPE', 'error'])
 
 
 async def _give_back(worker: 'Worker', delivery: Delivery, *options: str) -> None:

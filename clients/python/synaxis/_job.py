@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeAlias, TypeVar, cas
 
 from ._channel import Kind, request
 from ._errors import DeniedError, JobError
+from ._json import NO_HOOKS, Codec
 from ._protocol import as_dict, decode
 from ._result import REMOVED, Description, is_over, result_of
 from ._runtime import run
@@ -66,18 +67,18 @@ def failure_from_reason(reason: bytes) -> Failure:
     return Failure((match[1] or '').rpartition('.')[2], match[2], text)
 
 
-def status_from(id: str, description: Description) -> JobStatus:
+def status_from(id: str, description: Description, codec: Codec = NO_HOOKS) -> JobStatus:
     state, field = description['state'], description.get
     task, result, progress = as_dict(field('headers') or []).get(TASK_HEADER), None, field('progress')
     with contextlib.suppress(JobError):
-        result = result_of(id, description) if state == b'succeeded' else None
+        result = result_of(id, description, codec) if state == b'succeeded' else None
     with contextlib.suppress(ValueError, RecursionError):
         progress = json.loads(progress) if progress else None
     error = failure_from_reason(description['reason']) if field('reason') and state != b'succeeded' else None
     finished = field('died') if state == b'dead' else field('ended')
-    return JobStatus(id, _STATES.get(state, 'unknown'), field('deliveries') or 0, error, task and decode(task), progress, result,
-                     to_datetime(field('published')), to_datetime(field('started')), to_datetime(finished),
-                     decode(state) if state in (b'succeeded', b'discarded', *REMOVED) else None)
+    return JobStatus(id, _STATES.get(state, 'unknown'), field('deliveries') or 0, error, task and decode(task),
+                     codec.restored(progress), result, to_datetime(field('published')), to_datetime(field('started')),
+                     to_datetime(finished), decode(state) if state in (b'succeeded', b'discarded', *REMOVED) else None)
 
 
 class Job(Generic[_R]):
@@ -91,15 +92,15 @@ class Job(Generic[_R]):
 
     def status(self) -> JobStatus:
         """Returns the job's state, with its progress, result or error."""
-        return status_from(self.id, self._with_old_record(self._describe()))
+        return status_from(self.id, self._with_old_record(self._describe()), self._app._codec)
 
     def wait(self, timeout: Duration | None = None) -> JobStatus:
         """Returns the status once the job has ended, however it did. After `timeout`, it raises JobTimeoutError."""
-        return status_from(self.id, self._end(self._wait(timeout)))
+        return status_from(self.id, self._end(self._wait(timeout)), self._app._codec)
 
     def result(self, timeout: Duration | None = None) -> _R:
         """Waits as wait() does, and returns the result, or raises JobError with the code DEAD, CANCELLED or NORESULT."""
-        return cast(_R, result_of(self.id, self._end(self._wait(timeout)), 'CANCELLED'))
+        return cast(_R, result_of(self.id, self._end(self._wait(timeout)), self._app._codec, 'CANCELLED'))
 
     def cancel(self, *, force: bool = False) -> bool:
         """Deletes the job, and returns False if it had ended. Without `force`, a running job is not cancelled.
@@ -119,10 +120,10 @@ class Job(Generic[_R]):
 
     async def await_end(self, timeout: Duration | None = None) -> JobStatus:
         """Is wait() for asyncio. It occupies no thread while it waits."""
-        return status_from(self.id, await self._await_end(self._wait(timeout)))
+        return status_from(self.id, await self._await_end(self._wait(timeout)), self._app._codec)
 
     async def aresult(self, timeout: Duration | None = None) -> _R:
-        return cast(_R, result_of(self.id, await self._await_end(self._wait(timeout)), 'CANCELLED'))
+        return cast(_R, result_of(self.id, await self._await_end(self._wait(timeout)), self._app._codec, 'CANCELLED'))
 
     async def acancel(self, *, force: bool = False) -> bool:
         import asyncio

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from ._delivery import Delivery
+from ._json import NO_HOOKS, Codec
 from ._outcome import split_reason
 from ._protocol import as_dict, decode
 
@@ -20,6 +21,7 @@ class BaseMessage:
     headers: Mapping[str, str] = field(default_factory=dict, hash=False)
     deliveries: int = 1
     _delivery: Delivery = field(default_factory=Delivery, repr=False, compare=False)
+    _codec: Codec = field(default=NO_HOOKS, repr=False, compare=False)
 
     @property
     def lost(self) -> bool:
@@ -31,11 +33,12 @@ class BaseMessage:
 
     def json(self) -> Any:
         """Returns the payload, parsed as JSON."""
-        return json.loads(self.payload)
+        return self._codec.restored(json.loads(self.payload))
 
 
 def message_from_reply(kind: type[_M], fields: dict[str, Any], delivery: Delivery) -> _M:
-    return kind(fields['payload'], delivery.id, _key(fields), _headers(fields), fields['deliveries'], delivery)
+    return kind(fields['payload'], delivery.id, _key(fields), _headers(fields), fields['deliveries'], delivery,
+                delivery.worker.cluster.codec if delivery.worker else NO_HOOKS)
 
 
 @dataclass(frozen=True)
@@ -49,16 +52,17 @@ class DeadMessage:
     headers: Mapping[str, str] = field(default_factory=dict, compare=False)
     cursor: str = field(default='', compare=False)  # for dead_letters(after=...)
     trace: str = field(default='', compare=False)  # where the handler failed, innermost frame first
+    _codec: Codec = field(default=NO_HOOKS, repr=False, compare=False)
 
     def json(self) -> Any:
         """Returns the payload, parsed as JSON."""
-        return json.loads(self.payload)
+        return self._codec.restored(json.loads(self.payload))
 
 
-def dead_message_from_reply(fields: dict[str, Any]) -> DeadMessage:
+def dead_message_from_reply(fields: dict[str, Any], codec: Codec) -> DeadMessage:
     reason, trace = split_reason(fields['reason'])
     return DeadMessage(decode(fields['id']), _key(fields), fields['payload'], reason, fields['deliveries'],
-                       _headers(fields), decode(fields.get('cursor', b'')), trace)
+                       _headers(fields), decode(fields.get('cursor', b'')), trace, codec)
 
 
 def _headers(fields: dict[str, Any]) -> dict[str, str]:

@@ -8,6 +8,8 @@ import sys
 from collections.abc import Sequence
 from typing import Any, TypeAlias
 
+from ._json import Codec
+
 Value: TypeAlias = bytes | bytearray | memoryview | str | int | float
 Command: TypeAlias = Sequence[Value]
 
@@ -51,11 +53,11 @@ def encode_json(value: object) -> bytes:
     return _JSON_ENCODER.encode(value).encode()
 
 
-def encode_payload(payload: Value | None, json_value: object) -> bytes:
+def encode_payload(payload: Value | None, json_value: object, codec: Codec) -> bytes:
     """Returns the bytes of a message that was given either as a payload or with json=."""
     if (payload is None) == (json_value is OMITTED):
         raise TypeError('give either a payload or json=')
-    return encode_json(json_value) if payload is None else encode(payload)
+    return encode_json(codec.plain(json_value, 'the message')) if payload is None else encode(payload)
 
 
 def stateless_command(name: Value, *arguments: Value) -> list[bytes]:

@@ -238,7 +238,7 @@ class BaseQueue:
             options += ['AFTER', after[0], after[1]]
         if id is not None:
             options += ['ID', id]
-        head: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json)]
+        head: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json, self._cluster.codec)]
         try:
             reply = await request_publish(self._cluster, Kind.IDEMPOTENT, head, options)
         except Error as error:
@@ -260,7 +260,8 @@ class BaseQueue:
         With `nx`, the code DUPLICATE comes as UnknownOutcomeError if the call has stored some of the messages.
         """
         if payloads is None and json is not None:
-            payloads = map(encode_json, _as_list('json', json))
+            payloads = [encode_json(self._cluster.codec.plain(value, f'message {number}'))
+                        for number, value in enumerate(_as_list('json', json), 1)]
         elif payloads is None or json is not None:
             raise TypeError('give either payloads or json=')
         options = [*_publish_options(key, id, priority, delay, headers, fence), *_nx_options(nx, id),
@@ -284,20 +285,20 @@ class BaseQueue:
         """
         timeout = seconds('timeout', timeout, 0.001, OUTCOME_MAX)
         deadline = now() + timeout
-        head: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json)]
+        head: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json, self._cluster.codec)]
         options = [*_publish_options(key, None, priority, delay, headers, fence),
                    *_outcome_options(max(timeout, CALL_OUTCOME_MIN), group)]
         await check_access(self._cluster, self.topic, min(timeout, self._cluster.timeout))
         id = decode(await request_publish(self._cluster, Kind.IDEMPOTENT, head, options,
                                           min(deadline - now(), self._cluster.timeout)))
-        return result_of(id, await Wait(self._cluster, id, deadline - now(), may_be_over=False).run())
+        return result_of(id, await Wait(self._cluster, id, deadline - now(), may_be_over=False).run(), self._cluster.codec)
 
     async def result(self, id: str, *, timeout: Duration | None = None) -> Any:
         """Waits for a message that was published with `outcome`, and returns its result or raises as call() does."""
         wait = Wait(self._cluster, id, math.inf if timeout is None else seconds('timeout', timeout))
         if wait.topic != self.topic:
             raise ValueError(f'{id!r} is not a message of the topic {self.topic!r}')
-        return result_of(id, await wait.run())
+        return result_of(id, await wait.run(), self._cluster.codec)
 
     async def state(self, id: str, *, group: str = 'workers') -> MessageState:
         """Returns what has become of a message in a consumer group."""
@@ -333,7 +334,7 @@ class BaseQueue:
         """
         command: Command = ['QUEUE.DLQ', self.topic, 'GROUP', group, 'COUNT', count]
         reply = await request(self._cluster, Kind.READ, command if after is None else [*command, 'AFTER', after])
-        return [dead_message_from_reply(as_dict(fields)) for fields in reply]
+        return [dead_message_from_reply(as_dict(fields), self._cluster.codec) for fields in reply]
 
     async def redrive(self, ids: Iterable[str] | None = None, *, group: str = 'workers') -> int:
         """Delivers the dead letters with these IDs again, by default all of them, and returns how many."""
@@ -362,7 +363,7 @@ class BaseQueue:
             raise TypeError('give either every=, or cron= with an optional tz=')
         time_zone(tz)
         every_ms = 0 if every is None else milliseconds(seconds('every', every, 0.1))
-        data = encode_payload(name if payload is None and json is OMITTED else payload, json)
+        data = encode_payload(name if payload is None and json is OMITTED else payload, json, self._cluster.codec)
         definition: Command = [every_ms, cron or '', tz, data, check_integer('priority', priority, 0, PRIORITY_MAX),
                                *itertools.chain.from_iterable((headers or {}).items())]
         store = ScheduleStore(self._cluster, self.topic, self._topic_options)

@@ -3,6 +3,7 @@ import json
 from typing import Any, TypeAlias
 
 from ._errors import JobError
+from ._json import Codec
 from ._outcome import split_reason
 from ._protocol import Command, decode, encode_json
 
@@ -21,20 +22,20 @@ def is_over(description: Description) -> bool:
     return description['state'] in (b'succeeded', *FAILED, *REMOVED, *FORGOTTEN)
 
 
-def result_options(result: object) -> Command:
+def result_options(result: object, codec: Codec) -> Command:
     """Returns the options of QUEUE.ACK for a handler's result. The value is the second."""
     try:
-        value, kind = (bytes(result), ()) if isinstance(result, _BYTES) else (encode_json(result), (b'TYPE', b'json'))
+        value = bytes(result) if isinstance(result, _BYTES) else encode_json(codec.plain(result, 'it'))
     except Exception as error:
         reason = f'the result is neither bytes nor JSON: {error}'
     else:
         if len(value) <= RESULT_BYTES_MAX:
-            return [b'RESULT', value, *kind]
+            return [b'RESULT', value] if isinstance(result, _BYTES) else [b'RESULT', value, b'TYPE', b'json']
         reason = f'the result has {len(value)} bytes, and the limit is {RESULT_BYTES_MAX}'
     return ['RESULT', reason.encode('utf-8', 'backslashreplace'), 'TYPE', 'invalid']
 
 
-def result_of(id: str, description: Description, removed_code: str = 'NORESULT') -> Any:
+def result_of(id: str, description: Description, codec: Codec, removed_code: str = 'NORESULT') -> Any:
     """Returns the result of a message that is over, or raises the reason why it has none."""
     state, value, kind = description['state'], description.get('result'), description.get('result_type')
     if state in REMOVED:
@@ -48,8 +49,10 @@ def result_of(id: str, description: Description, removed_code: str = 'NORESULT')
         code = 'BADRESULT' if kind == b'invalid' else 'FAILED'
     else:
         try:
-            return json.loads(value) if kind == b'json' else value
+            result = json.loads(value) if kind == b'json' else value
         except (ValueError, RecursionError):
             code, value = 'BADRESULT', b'the result cannot be parsed as JSON'
+        else:
+            return codec.restored(result)
     reason, trace = split_reason(value)
     raise JobError(f'the job {id} has failed: {reason}\n{trace}'.rstrip(), code, id, reason, trace)

@@ -4,17 +4,18 @@ import copy
 import functools
 import hashlib
 import inspect
+import sys
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 
 from ._job import Job
 from ._outcome import RETRY_DELAY_MAX
 from ._protocol import Command, encode
 from ._queue import PAYLOAD_BYTES_MAX, _outcome_options, _publish_options
 from ._task_options import GROUP, OPTIONS_HEADER, TASK_HEADER, WORKER_OPTIONS, Options
-from ._task_run import current_job, strict_json, utf8_json
+from ._task_run import current_job, utf8_json
 from ._time import seconds
 
 if TYPE_CHECKING:
@@ -23,16 +24,23 @@ if TYPE_CHECKING:
 _P = ParamSpec('_P')
 _R = TypeVar('_R')
 
+_LAZY: dict[str, Any] = {}  # An annotation may name what does not exist yet, or only for a type checker.
+if sys.version_info >= (3, 14):
+    import annotationlib
+    _LAZY['annotation_format'] = annotationlib.Format.STRING
+
 
 @dataclass
 class Call:
-    """A job that is being enqueued, which hooks receive. They may change `headers`."""
+    """A call of a task, which Task.prepare() returns and hooks receive. They may change `headers`."""
     task: str
     queue: str
     args: tuple[Any, ...]
     kwargs: dict[str, Any]
     headers: dict[str, str]
-    id: str | None = None  # This is set once the job is stored, and never for a chained one.
+    id: str | None = None  # Only enqueue() sets this, once the job is stored.
+    _task: 'Task[..., Any]' = field(default=cast(Any, None), repr=False, compare=False)
+    _payload: bytes = field(default=b'', repr=False, compare=False)
 
 
 class Task(Generic[_P, _R]):
@@ -49,7 +57,7 @@ class Task(Generic[_P, _R]):
         self._options = options
         self._overridden: frozenset[str] = frozenset()
         self._extra_headers: dict[str, str] = {}
-        self._signature = inspect.signature(function, follow_wrapped=False) if function else None
+        self._signature = inspect.signature(function, follow_wrapped=False, **_LAZY) if function else None
 
     def __call__(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Any:
         """Calls the function in this process."""
@@ -66,18 +74,20 @@ class Task(Generic[_P, _R]):
         other._overridden |= WORKER_OPTIONS.intersection(options)
         return other
 
+    def prepare(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Call:
+        """Checks the arguments, and returns a call for Tasks.enqueue_many() or testing.run_task(). It sends nothing."""
+        return Call(self.name, self._options.queue, args, kwargs, self._headers(), _task=self, _payload=self._payload(args, kwargs))
+
     def enqueue(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Job[_R]:
         """Stores a job durably, and returns it. Arguments that do not fit the function or JSON raise TypeError."""
-        options = self._options
-        with self._calling(args, kwargs) as (call, payload):
-            call.id = self._app.queue(options.queue).publish(payload, id=self._publish_id(), nx=options.nx,
-                                                             priority=options.priority, delay=self._delay(),
-                                                             headers=call.headers, **self._outcome())
+        options, app = self._options, self._app
+        with self._calling(self.prepare(*args, **kwargs)) as call:
+            call.id = app._capture(call) if app._captured is not None else app.queue(options.queue).publish(
+                call._payload, id=self._digest(options.id), unique=self._digest(options.unique), nx=options.nx,
+                priority=options.priority, delay=self._delay(), headers=call.headers, **self._outcome())
         if call.id is None:
             raise RuntimeError(f'a hook has suppressed the error that kept {self.name!r} from being enqueued')
-        job: Job[_R] = Job(self._app, call.id)
-        job._is_new = options.id is None
-        return job
+        return self._job(call.id)
 
     async def aenqueue(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Job[_R]:
         """Is enqueue() for asyncio. It runs on a thread, so it serves any event loop."""
@@ -91,35 +101,46 @@ class Task(Generic[_P, _R]):
             raise ValueError(f'{self.name!r} cannot be chained to {job.task!r}, which belongs to another Tasks')
         if options.nx:
             raise TypeError('a chained job cannot have nx, because nobody would receive its error')
-        id_option: Command = ['ID', publish_id] if (publish_id := self._publish_id()) else []
-        with self._calling(args, kwargs) as (call, payload):
-            command: Command = ['QUEUE.PUBLISH', options.queue, payload, *id_option,
-                                *_publish_options(None, None, options.priority, self._delay(), call.headers, None),
-                                *_outcome_options(**self._outcome())]
-            job._add_to_chain(options.queue, command)
+        job._add_to_chain(*self._command(self.prepare(*args, **kwargs)))
 
     def schedule(self, name: str, /, *args: _P.args, **kwargs: _P.kwargs) -> None:
         """Has the queue's workers enqueue this call as the option `cron` or `every` says. Call it before they start."""
         options = self._options
         if (options.cron is None) == (options.every is None) or (options.cron is None and options.tz != self._app._defaults.tz):
             raise TypeError(f'the schedule {name!r} needs either every=, or cron= with an optional tz=')
-        self._app._schedules[options.queue, name] = dict(
+        definition = dict(
             payload=self._payload(args, kwargs), cron=options.cron, every=options.every,
             tz=options.tz if options.cron else 'UTC', priority=options.priority, headers=self._headers(),
             skip_overlap=options.skip_overlap)
+        if self._app._schedules.setdefault((options.queue, name), definition) != definition:
+            raise ValueError(f'the queue {options.queue!r} has another schedule named {name!r} already')
 
     def __repr__(self) -> str:
         return f'<synaxis.Task {self.name!r}>'
 
     @contextlib.contextmanager
-    def _calling(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Iterator[tuple[Call, bytes]]:
-        """Runs the block inside the hooks, and gives it the call and its payload."""
-        payload = self._payload(args, kwargs)
-        call = Call(self.name, self._options.queue, args, kwargs, self._headers())
+    def _calling(self, prepared: Call) -> Iterator[Call]:
+        """Runs the block inside the hooks, and gives it the copy of the call that they may have changed."""
+        call = replace(prepared, headers={**prepared.headers})
         with contextlib.ExitStack() as hooks:
             for hook in self._app._enqueue_hooks:
                 hooks.enter_context(hook(call))
-            yield call, payload
+            yield call
+
+    def _command(self, prepared: Call, batch: str | None = None) -> tuple[Call, Command]:
+        """Passes a call through the hooks, and returns it with the command that stores it."""
+        options, outcome = self._options, {'group': GROUP, 'batch': batch} if batch else {}
+        keys = [word for name, key in (('ID', options.id), ('UNIQUE', options.unique)) if (digest := self._digest(key))
+                for word in (name, digest)]
+        with self._calling(prepared) as call:
+            return call, ['QUEUE.PUBLISH', options.queue, call._payload, *keys,
+                          *_publish_options(None, None, options.priority, self._delay(), call.headers, None),
+                          *_outcome_options(**{**self._outcome(), **outcome})]
+
+    def _job(self, id: str) -> Job[_R]:
+        job: Job[_R] = Job(self._app, id)
+        job._is_new = self._options.id is None
+        return job
 
     def _headers(self) -> dict[str, str]:
         overrides = {OPTIONS_HEADER: self._options.header(self._overridden)} if self._overridden else {}
@@ -128,9 +149,9 @@ class Task(Generic[_P, _R]):
     def _outcome(self) -> dict[str, Any]:
         return {'outcome': self._options.result_ttl, 'group': GROUP} if self._options.result_ttl else {}
 
-    def _publish_id(self) -> str | None:
-        """Returns an ID that no other task shares, and that fits the server's limit. Node.js computes the same."""
-        return self._options.id and hashlib.sha256(encode(f'{self.name}\0{self._options.id}')).hexdigest()
+    def _digest(self, key: str | None) -> str | None:
+        """Returns a key that no other task shares, and that fits the server's limit. Node.js computes the same."""
+        return key and hashlib.sha256(encode(f'{self.name}\0{key}')).hexdigest()
 
     def _delay(self) -> float:
         at = self._options.at
@@ -142,12 +163,10 @@ class Task(Generic[_P, _R]):
                 self._signature.bind(*args, **kwargs)
         except TypeError as error:
             raise TypeError(f'the arguments do not fit the task {self.name!r}: {error}') from None
-        try:
-            payload = utf8_json({'args': args, 'kwargs': kwargs} if kwargs else {'args': args})
-        except (TypeError, ValueError):
-            for name, value in (*enumerate(args, 1), *kwargs.items()):
-                strict_json(value, f'argument {name!r} of the task {self.name!r}')
-            raise
+        plain = {name: self._app._codec.plain(value, f'argument {name!r} of the task {self.name!r}')
+                 for name, value in (*enumerate(args, 1), *kwargs.items())}
+        named = {name: plain.pop(name) for name in kwargs}
+        payload = utf8_json({'args': [*plain.values()], 'kwargs': named} if named else {'args': [*plain.values()]})
         if len(payload) > PAYLOAD_BYTES_MAX:
             raise ValueError(f'the arguments of the task {self.name!r} have {len(payload)} bytes, and the limit is '
                              f'{PAYLOAD_BYTES_MAX}: store the data elsewhere, and pass its ID')

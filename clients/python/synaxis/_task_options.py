@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any, TypeAlias
 
 from ._outcome import RETRY_DELAY_MAX
-from ._protocol import check_integer, encode_json
+from ._protocol import check_integer, encode, encode_json
 from ._queue import PRIORITY_MAX
 from ._time import DAY, milliseconds, seconds
 
@@ -14,6 +14,7 @@ GROUP = 'tasks'
 TASK_HEADER = 'task'
 OPTIONS_HEADER = 'task-options'
 RETRIES_MAX = 1_000_000
+QUEUE_NAME_BYTES_MAX = 1024
 _DURATIONS = ('backoff', 'backoff_max', 'time_limit', 'result_ttl')
 WORKER_OPTIONS = frozenset({'retries', *_DURATIONS})  # The worker applies these, so a call sends them in its header.
 
@@ -28,6 +29,7 @@ class Options:
     delay: float = 0
     at: datetime | None = None
     id: str | None = None
+    unique: str | None = None
     nx: bool = False
     retries: int = 3
     backoff: float = 1
@@ -67,7 +69,7 @@ class Options:
 def _checked(name: str, value: Any) -> Any:
     if name not in Options.__dataclass_fields__:
         raise TypeError(f'{name!r} is not an option of a task: choose from {", ".join(Options.__dataclass_fields__)}')
-    if value is None and name in ('at', 'id', 'cron', 'every', 'time_limit'):
+    if value is None and name in ('at', 'id', 'unique', 'cron', 'every', 'time_limit'):
         return math.inf if name == 'time_limit' else None
     if name in ('priority', 'retries'):
         return check_integer(name, value, 0, PRIORITY_MAX if name == 'priority' else RETRIES_MAX)
@@ -75,8 +77,10 @@ def _checked(name: str, value: Any) -> Any:
         return max(seconds(name, value, -math.inf, RETRY_DELAY_MAX), 0)
     if name in ('every', *_DURATIONS):
         return seconds(name, value, {'time_limit': 0.001, 'every': 0.1}.get(name, 0), RETRY_DELAY_MAX)
-    if name in ('queue', 'id', 'cron', 'tz') and not (isinstance(value, str) and value):
+    if name in ('queue', 'id', 'unique', 'cron', 'tz') and not (isinstance(value, str) and value):
         raise TypeError(f'{name} must be a string that is not empty, not {value!r}')
+    if name == 'queue' and (size := len(encode(value))) > QUEUE_NAME_BYTES_MAX:
+        raise ValueError(f'the name of a queue has at most {QUEUE_NAME_BYTES_MAX} bytes, not {size}')
     if name == 'at' and not (isinstance(value, datetime) and value.utcoffset() is not None):
         raise TypeError(f'at must be a datetime with a time zone, not {value!r}')
     if name == 'retry_on':

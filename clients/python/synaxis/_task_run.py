@@ -19,6 +19,7 @@ from ._task_options import GROUP, OPTIONS_HEADER, RETRIES_MAX, TASK_HEADER, Opti
 from ._time import Duration, milliseconds, seconds
 
 if TYPE_CHECKING:
+    from ._task import Call
     from ._tasks import Tasks
 
 log = logger('synaxis.tasks')
@@ -40,17 +41,6 @@ def current_job() -> 'RunningJob':
 def utf8_json(value: object) -> bytes:
     """Returns JSON of the size that it has in Node.js. A lone surrogate becomes its escape sequence."""
     return _JSON_ENCODER.encode(value).encode('utf-8', 'backslashreplace')
-
-
-def strict_json(value: object, what: str) -> bytes:
-    """Returns a value as JSON, or raises a TypeError that calls it `what`."""
-    try:
-        data = utf8_json(value)
-    except (TypeError, ValueError, RecursionError) as error:
-        raise TypeError(f'{what} is not JSON: {error}. Use only dict, list, str, int, float, bool and None') from None
-    if len(data) > RESULT_BYTES_MAX:
-        raise TypeError(f'{what} has {len(data)} bytes, and the limit is {RESULT_BYTES_MAX}')
-    return data
 
 
 class Batch(NamedTuple):
@@ -75,12 +65,13 @@ class RunningJob:
         self._app = app
         self._delivery = delivery
         self._fields = fields
-        self._chain: list[tuple[str, Command]] = []
+        self._chain: list[tuple['Call', Command]] = []
         self._is_final = False  # A retry could not cure the failure.
         self._has_ended = self._is_on_loop = False
         self._postponement = 0.0  # This is set if the job waits for a deployment.
         self._defect = '' if self.task else f'the message is not a job, because it lacks the header {TASK_HEADER!r}'
         task = app._find(self.task)
+        self.task = task.name if task else self.task
         self._function = task.function if task else None
         self._options: Options = task._options if task else app._defaults.changed(retries=RETRIES_MAX)
         if task and OPTIONS_HEADER in self.headers:
@@ -114,7 +105,7 @@ class RunningJob:
 
     def progress(self, value: object) -> None:
         """Stores a JSON value for Job.status(). An outage or the loss of the job drops the report without an error."""
-        data, delivery = strict_json(value, 'the progress'), self._delivery
+        data, delivery = self._json(value, 'the progress'), self._delivery
         if delivery.lost or self._has_ended:
             return
         command: Command = ['QUEUE.EXTEND', self.queue, 'GROUP', GROUP, delivery.receipt, milliseconds(delivery.visibility),
@@ -143,19 +134,26 @@ class RunningJob:
     def __repr__(self) -> str:
         return f'<synaxis.RunningJob {self.task} {self.id}>'
 
-    def _add_to_chain(self, queue: str, command: Command) -> None:
+    def _json(self, value: object, what: str) -> bytes:
+        """Returns a value as JSON, or raises a TypeError that calls it `what`."""
+        if len(data := utf8_json(self._app._codec.plain(value, what))) > RESULT_BYTES_MAX:
+            raise TypeError(f'{what} has {len(data)} bytes, and the limit is {RESULT_BYTES_MAX}')
+        return data
+
+    def _add_to_chain(self, call: 'Call', command: Command) -> None:
         if self._has_ended:
             raise RuntimeError(f'the job {self.id} has ended, so nothing can be chained to it')
-        self._chain.append((queue, command))
+        self._chain.append((call, command))
 
-    def _run(self) -> None:
-        """Calls the task inside the hooks, and prepares the acknowledgement."""
+    def _run(self) -> object:
+        """Calls the task inside the hooks, prepares the acknowledgement, and returns the result."""
         try:
-            self._new_context().run(self._call_in_hooks)
+            result = self._new_context().run(self._call_in_hooks)
         finally:
             self._has_ended = True
-        for queue, _ in self._chain:
-            self._app.queue(queue)  # A transaction cannot create a topic.
+        for call, _ in [] if self._is_test else self._chain:
+            self._app.queue(call.queue)  # A transaction cannot create a topic.
+        return result
 
     def _new_context(self) -> contextvars.Context:
         """Returns a context in which this job is the current one, and no earlier job has left anything."""
@@ -181,15 +179,18 @@ class RunningJob:
                 raise TypeError
         except (TypeError, ValueError, LookupError, RecursionError):
             raise DeadLetter('the payload is not JSON of the form {"args": [...], "kwargs": {...}}') from None
-        self.args, self.kwargs = args, kwargs
+        restored = self._app._codec.restored
+        self.args, self.kwargs = restored(args), {name: restored(value) for name, value in kwargs.items()}
 
     def _refuse_unknown_task(self) -> NoReturn:
         """Postpones the job for as long as it has existed, so that the pauses double while it waits for a deployment."""
         age = time.time() - self._fields['timestamp'] / 1000
         self._postponement = min(max(age, DEPLOYMENT_PAUSE_MIN), DEPLOYMENT_PAUSE_MAX)
+        if len(names := self._app._named(self.task)) > 1:
+            raise LookupError(f'{self.task!r} could mean {" or ".join(names)}: enqueue the task by its full name')
         raise LookupError(f'this worker has no task named {self.task!r}: import the module that defines it')
 
-    def _call_in_hooks(self) -> None:
+    def _call_in_hooks(self) -> object:
         self._check()
         self._parse()
         with contextlib.ExitStack() as hooks:
@@ -198,7 +199,7 @@ class RunningJob:
             return self._call()
         raise RuntimeError("a hook has suppressed the task's exception, so the job has no result")
 
-    def _call(self) -> None:
+    def _call(self) -> object:
         assert self._function
         result = self._function(*self.args, **self.kwargs)
         if result is not None and hasattr(result, '__await__'):
@@ -207,9 +208,10 @@ class RunningJob:
         if result is not None:
             check_result(result)
         if self._options.result_ttl:
-            self._delivery.result_options = [b'RESULT', strict_json(result, f'the result of the task {self.task!r}'),
+            self._delivery.result_options = [b'RESULT', self._json(result, f'the result of the task {self.task!r}'),
                                              b'TYPE', b'json', b'OUTCOME', milliseconds(self._options.result_ttl)]
         self._is_final = False
+        return result
 
     def _await(self, work: Awaitable[object], delivery: Delivery) -> object:
         from ._task_loop import run_on_loop

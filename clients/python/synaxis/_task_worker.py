@@ -179,7 +179,7 @@ class Crew:
         self._check(topic)
         for (its_topic, name), definition in self._app._schedules.items():
             if with_schedules and its_topic == topic:
-                self._schedules.append(queue.schedule(name, **definition))
+                self._schedules.append(queue.schedule(self._app._schedule_name(topic, name), **definition))
 
     def _check(self, topic: str) -> None:
         """Raises an error if the cluster keeps no outcomes, and warns if the topic overrules the tasks' retries."""

@@ -2,8 +2,12 @@
 import contextlib
 import functools
 import inspect
+import itertools
+import os
+import sys
 import threading
 from collections.abc import Callable, Coroutine, Iterable, Iterator
+from pathlib import Path
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar, cast, overload
 
 from ._blocking import Client, Queue, connect
@@ -11,12 +15,15 @@ from ._cluster import Cluster
 from ._endpoint import endpoints
 from ._errors import Error
 from ._job import Job
-from ._protocol import Command
+from ._json import NO_HOOKS, Codec
+from ._protocol import Command, as_dict, decode
 from ._queue import BaseQueue
-from ._runtime import BlockingRuntime
+from ._runtime import BlockingRuntime, run
+from ._schedule import ScheduleStore
 from ._signals import set_on_signal
 from ._task import Call, Task
-from ._task_options import GROUP, Options
+from ._task_batch import Jobs, enqueue_many
+from ._task_options import GROUP, TASK_HEADER, Options
 from ._task_run import RunningJob
 from ._task_worker import Crew, Watcher
 from ._time import Duration
@@ -88,10 +95,13 @@ class Tasks:
         self._run_hooks: list[Callable[[RunningJob], _Manager]] = []
         self._failure_hooks: list[Callable[[RunningJob, BaseException], Any]] = []
         self._clients: dict[None, Client] = {}  # Threads agree on one client through setdefault().
+        self._captured: list[Call] | None = None  # testing.captured() sets this.
+        self._codec = NO_HOOKS
         self.connect(nodes, **connection)
 
     def connect(self, nodes: str | Iterable[str] | None = None, **options: Any) -> None:
-        """Closes the client, and has the next use call connect() with these arguments, for example in a test."""
+        """Closes the client, and has the next use call connect() with these arguments. `encode` and `decode` remain."""
+        self._codec = Codec(options.pop('encode', self._codec.encode), options.pop('decode', self._codec.decode))
         (bound := inspect.signature(connect).bind(nodes, **options)).apply_defaults()
         self._connection = bound.arguments
         self.close()
@@ -108,8 +118,9 @@ class Tasks:
         if client := self._clients.get(None):
             return client
         # Unlike connect(), this does not wait for a node, which would outlast a wait's timeout or block an event loop.
-        targets = endpoints(**{name.removeprefix('tls_'): value for name, value in self._connection.items() if name != 'timeout'})
-        return self._clients.setdefault(None, Client(Cluster(targets, self._connection['timeout'], BlockingRuntime())))
+        targets = endpoints(**{name.removeprefix('tls_'): value for name, value in self._connection.items()
+                               if name not in ('timeout', 'encode', 'decode')})
+        return self._clients.setdefault(None, Client(Cluster(targets, self._connection['timeout'], BlockingRuntime(), self._codec)))
 
     @overload
     def task(self, function: Callable[_P, Coroutine[Any, Any, _R]], /, *, name: str | None = None, **options: Any) -> Task[_P, _R]: ...
@@ -124,14 +135,15 @@ class Tasks:
         """Makes a function, which may be async, a task. Use it as a decorator, with or without arguments.
 
         Args:
-            name: Producers and workers know the task by this. The default is the function's name.
+            name: Producers and workers know the task by this. The default is 'module.function'.
             queue: The topic, by default 'tasks'.
             priority: From 0 to 3. Higher priorities run first.
             delay: A job does not run before this time has passed. A negative time means now.
             at: A job does not run before this datetime, which needs a time zone. It replaces `delay`.
             id: Enqueueing this task with the same ID within two minutes returns the first job, unless that was
                 cancelled.
-            nx: Any repeat of `id` raises the code DUPLICATE instead.
+            unique: While a job of this task with this key waits for its first attempt, enqueueing returns that job.
+            nx: Any repeat of `id` or `unique` raises the code DUPLICATE instead.
             retries: The number of further attempts after a failure, by default 3.
             backoff: The pause before the first retry, by default 1 s. It doubles up to `backoff_max`, by default 600 s.
             retry_on: Only these exception classes are retried. The default is all.
@@ -145,9 +157,9 @@ class Tasks:
         def register(function: Callable[..., Any]) -> Task[Any, Any]:
             if not callable(function):
                 raise TypeError(f'a task must be a function, not {function!r}: give a name with name=')
-            task: Task[Any, Any] = Task(self, function.__name__ if name is None else name, function, checked)
-            if (other := self._tasks.get(task.name)) and _origin(other.function) != _origin(function):
-                raise ValueError(f'{_origin(other.function)} is the task {task.name!r} already: give another name=')
+            task: Task[Any, Any] = Task(self, _default_name(function) if name is None else name, function, checked)
+            if (other := self._tasks.get(task.name)) and not _is_imported_again(other.function, function):
+                raise ValueError(f'a task is named {task.name!r} already: give this one another name=')
             if checked.cron or checked.every:
                 task.schedule(task.name)
             self._tasks[task.name] = task
@@ -159,20 +171,32 @@ class Tasks:
         task: Task[..., Any] = Task(self, name, None, self._defaults)
         return task.options(**options)
 
+    def enqueue_many(self, calls: Iterable[Call], then: Call | None = None) -> Jobs:
+        """Stores calls from Task.prepare() in a few round trips, and returns their jobs. Retries add no second job.
+
+        With `then`, the calls are a batch: that call runs once after all have ended in any way, and `last` of the list
+        is its job. After UnknownOutcomeError, some of the jobs may run, but never the last step of an incomplete batch.
+        """
+        return enqueue_many(self, [*calls], then)
+
+    async def aenqueue_many(self, calls: Iterable[Call], then: Call | None = None) -> Jobs:
+        import asyncio
+        return await asyncio.to_thread(self.enqueue_many, [*calls], then)
+
     def job(self, id: str) -> Job[Any]:
         """Returns the job with this ID, without contacting the cluster."""
         return Job(self, id)
 
     def queue(self, name: str | None = None) -> Queue:
         """Creates a missing queue as tasks need it, and returns it. Its default consumer group is 'tasks'."""
-        topic, client, created = name or self._defaults.queue, self.client, self._created
+        topic, client, created = self._defaults.queue if name is None else name, self.client, self._created
         if topic not in created:
-            _create_topic(client, topic)
+            _create_topic(client, self._defaults.changed(queue=topic).queue)
             created.add(topic)
         return _TaskQueue(client._cluster, topic)
 
     def around_enqueue(self, hook: _EnqueueHook) -> _EnqueueHook:
-        """Adds a generator, or a function that returns a context manager, around each enqueue() and chain()."""
+        """Adds a generator, or a function that returns a context manager, around each call that is enqueued."""
         self._enqueue_hooks.append(_as_manager(hook))
         return hook
 
@@ -209,21 +233,56 @@ class Tasks:
     def _queues(self, given: Iterable[str] | None) -> list[str]:
         """Returns the topics that a worker serves."""
         if given is not None:
-            return [*dict.fromkeys([given] if isinstance(given, str) else given)]
+            return [self._defaults.changed(queue=name).queue for name in dict.fromkeys([given] if isinstance(given, str) else given)]
         used = {*(task._options.queue for task in self._tasks.values()), *(topic for topic, _ in self._schedules)}
         return sorted(used or {self._defaults.queue})
 
     def _find(self, name: str) -> Task[Any, Any] | None:
         """Returns the task that a message names. A name never causes an import."""
-        return self._tasks.get(name)
+        return self._tasks.get(name) or (self._tasks[names[0]] if len(names := self._named(name)) == 1 else None)
+
+    def _named(self, name: str) -> list[str]:
+        """Returns the full names for which a name without a dot may stand."""
+        return [full for full in [*self._tasks] if name and full.rpartition('.')[2] == name]
+
+    def _schedule_name(self, topic: str, name: str) -> str:
+        """Lets a task continue the schedule that is stored under its bare name, so that no run is doubled or lost."""
+        bare = name.rpartition('.')[2]
+        if self._schedules[topic, name]['headers'][TASK_HEADER] != name or (topic, bare) in self._schedules or not bare:
+            return name
+        stored = decode(as_dict(run(ScheduleStore(self.client._cluster, topic).call('headers', bare))).get(TASK_HEADER, b''))
+        return bare if (task := self._find(stored)) and task.name == name else name
+
+    def _capture(self, call: Call) -> str:
+        """Collects a call for a test, and returns an ID that no real job has."""
+        assert self._captured is not None
+        self._captured.append(call)
+        return f'{call.queue}:9999:{len(self._captured)}'
 
     def _scope_of(self, kind: type[BaseException]) -> str:
         """Returns what a reason has before the name of an exception's class."""
         return ''
 
 
-def _origin(function: object) -> str:
-    return f"{getattr(function, '__module__', '')}.{getattr(function, '__qualname__', '')}"
+def _default_name(function: Callable[..., Any]) -> str:
+    """Returns 'module.function'. A script has the name under which a worker would import it."""
+    if not (name := getattr(function, '__name__', '')):
+        raise TypeError(f'{function!r} has no name: give the task one with name=')
+    if (module := getattr(function, '__module__', None)) in ('__main__', '__mp_main__'):
+        main, module = sys.modules[str(module)], None
+        if main.__spec__:
+            module = main.__spec__.name
+        elif os.path.isfile(file := getattr(main, '__file__', '')):
+            packages = itertools.takewhile(lambda folder: (folder / '__init__.py').exists(), Path(file).absolute().parents)
+            module = '.'.join([*reversed([folder.name for folder in packages]), Path(file).stem])
+    return f'{module}.{name}' if module else name
+
+
+def _is_imported_again(*functions: Any) -> bool:
+    """Returns True if two functions are one top-level definition, whose file was run as a script and also imported."""
+    first, second = (getattr(inspect.unwrap(function), '__code__', None) for function in functions)
+    return bool(first and second and first is not second and first == second and functions[1].__qualname__.isidentifier()
+                and os.path.isfile(first.co_filename) and os.path.realpath(first.co_filename) == os.path.realpath(second.co_filename))
 
 
 def _create_topic(client: Client, topic: str) -> None:

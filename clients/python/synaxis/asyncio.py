@@ -22,6 +22,7 @@ from ._delivery import Delivery
 from ._election import BaseElection, Leader
 from ._endpoint import FilePath, endpoints
 from ._errors import StoppedError
+from ._json import Codec, DecodeHook, EncodeHook
 from ._lock import BaseLock, Renewer, acquire, election_mode, lock_mode, semaphore_mode
 from ._message import BaseMessage, message_from_reply
 from ._protocol import Command, Value
@@ -211,10 +212,11 @@ class Client(BaseClient):
 def connect(nodes: str | Iterable[str] | None = None, *, user: str | None = None, password: str | None = None,
             tls: bool | ssl.SSLContext = False, tls_ca: FilePath | None = None, tls_cert: FilePath | None = None,
             tls_key: FilePath | None = None, database: int | None = None, timeout: Duration = 30,
-            tls_server_name: str | None = None, client_name: str | None = None) -> _Opening[Client]:
+            tls_server_name: str | None = None, client_name: str | None = None, encode: EncodeHook | None = None,
+            decode: DecodeHook | None = None) -> _Opening[Client]:
     """Connects with `await` or `async with`, as synaxis.connect() does."""
     targets = endpoints(nodes, user, password, tls, tls_ca, tls_cert, tls_key, tls_server_name, database, client_name)
 
     async def open_client() -> Client:
-        return Client(await connected(Cluster(targets, timeout, AsyncioRuntime())))
+        return Client(await connected(Cluster(targets, timeout, AsyncioRuntime(), Codec(encode, decode))))
     return _Opening(open_client())

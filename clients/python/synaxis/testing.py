@@ -1,4 +1,4 @@
-"""Starts a throwaway server for an application's tests.
+"""Starts a throwaway server for an application's tests, or runs its tasks without one.
 
     with synaxis.testing.Server() as server, synaxis.connect(server.url) as client:
         ...
@@ -18,15 +18,13 @@ import tempfile
 import time
 from pathlib import Path
 
-from ._blocking import Client
-from ._client import connected
-from ._cluster import Cluster
-from ._endpoint import Address, Endpoint, FilePath
+from ._blocking import Client, connect
+from ._endpoint import Address, FilePath, test_servers
 from ._process import this_process
-from ._runtime import BlockingRuntime, run
+from ._testing_tasks import Run, captured, run_task
 from ._time import now
 
-__all__ = ['Server']
+__all__ = ['Run', 'Server', 'captured', 'run_task']
 
 HOST = '127.0.0.1'
 START_TIMEOUT = 60.0
@@ -56,6 +54,7 @@ class Server:
         self._settings = {name.upper(): str(value) for name, value in settings.items()}
         for _ in range(START_ATTEMPTS):
             if (log := self._start(os.path.abspath(program))) is None:
+                test_servers.add(Address(HOST, self.port))
                 return
             if 'in use' not in log:  # Another process may have taken a port before the server could.
                 break
@@ -63,7 +62,7 @@ class Server:
 
     @property
     def url(self) -> str:
-        """The address for synaxis.connect() or a Redis driver."""
+        """The address for a Redis driver, or for synaxis.connect(), which then ignores the environment's login and TLS."""
         return f'redis://{HOST}:{self.port}'
 
     @property
@@ -72,13 +71,13 @@ class Server:
         return f'http://{HOST}:{self.http_port}'
 
     def connect(self) -> Client:
-        """Returns a blocking client. It ignores the credentials and TLS settings in the environment."""
-        endpoint = Endpoint(Address(HOST, self.port), None, None, None, self._settings.get('REQUIREPASS'), 0, None)
-        return Client(run(connected(Cluster([endpoint], START_TIMEOUT, BlockingRuntime()))))
+        """Returns a blocking client."""
+        return connect(self.url, password=self._settings.get('REQUIREPASS'), timeout=START_TIMEOUT)
 
     def close(self) -> None:
         """Ends the server and deletes its data. This also happens when the interpreter exits or is killed."""
         atexit.unregister(self.close)
+        test_servers.discard(Address(HOST, self.port))
         if self._owner is this_process():
             with self._supervisor:  # Leaving the block closes its pipes and waits for it.
                 self._supervisor.terminate()

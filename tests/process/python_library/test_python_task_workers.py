@@ -82,7 +82,7 @@ def test_the_manuals_first_task_and_ctrl_c():
         wait_for('the stop', lambda: 'stopping' in project.log(), PATIENCE)
         (project.folder / 'release').touch()
         assert worker.wait(PATIENCE) == 0 and job.result(PATIENCE) == pid
-        assert 'of resize has returned' in project.log() and 'Traceback' not in project.log()
+        assert 'of shop.resize has returned' in project.log() and 'Traceback' not in project.log()
 
 
 def test_a_second_request_to_stop_returns_the_jobs():

@@ -48,7 +48,7 @@ def test_a_job_has_the_agreed_message_and_outcome():
         job = add.options(retries=1, time_limit=None, backoff=2).enqueue(1, b=2)
         message, = client.command('QUEUE.PEEK', 'tasks', 0, 0)
         assert b'{"args":[1],"kwargs":{"b":2}}' in message
-        assert [b'task', b'add', b'task-options', b'{"retries":1,"backoff_ms":2000,"time_limit_ms":0}'] in message
+        assert [b'task', f'{__name__}.add'.encode(), b'task-options', b'{"retries":1,"backoff_ms":2000,"time_limit_ms":0}'] in message
         assert job.status().state == 'ready' and add(2, 3) == 5
         with raises(synaxis.JobTimeoutError):
             job.result(timeout=0)
@@ -57,7 +57,7 @@ def test_a_job_has_the_agreed_message_and_outcome():
         stored = ask(app.node, 'QUEUE.DESCRIBE', 'tasks', job.id)
         assert (stored['state'], stored['result'], stored['result_type']) == ('succeeded', '3', 'json')
         status = job.status()
-        assert (status.task, status.attempts, status.result, status.error, status.outcome) == ('add', 1, 3, None, 'succeeded')
+        assert (status.task, status.attempts, status.result, status.error, status.outcome) == (add.name, 1, 3, None, 'succeeded')
         assert status.enqueued_at <= status.started_at <= status.finished_at
         assert client.command('KEYS', '*') == [] and b'cmdstat_multi' not in client.command('INFO', 'commandstats')
         assert app.job(job.id).result() == 3
@@ -76,13 +76,13 @@ def test_mistakes_are_refused_before_anything_is_sent():
         pass
 
     for kind, words, mistake in (
-            (TypeError, "argument 'when' of the task 'send' is not JSON.*datetime", lambda: send.enqueue('a', when=datetime.now())),
+            (TypeError, "argument 'when' of the task '.*send' is not JSON.*datetime", lambda: send.enqueue('a', when=datetime.now())),
             (TypeError, 'argument 1 .* not JSON', lambda: send.enqueue(float('nan'))),
             (TypeError, "do not fit.*'to'", send.enqueue), (ValueError, 'the limit is', lambda: send.enqueue('x' * 2**20)),
             (TypeError, "'countdown' is not an option", lambda: send.options(countdown=3)),
             (TypeError, 'time zone', lambda: send.options(at=datetime.now())), (ValueError, 'priority', lambda: send.options(priority=4)),
             (TypeError, 'exception classes', lambda: app.task(retry_on='OSError')), (TypeError, 'name=', lambda: app.task('send')),
-            (ValueError, 'already', lambda: app.task(name='send')(lambda: 0)), (RuntimeError, 'no job', lambda: send.chain('a')),
+            (ValueError, 'already', lambda: app.task(name=send.name)(lambda: 0)), (RuntimeError, 'no job', lambda: send.chain('a')),
             (TypeError, 'either every', lambda: send.schedule('daily', 'a')), (ValueError, 'not the ID', lambda: app.job('7'))):
         with raises(kind, words):
             mistake()
@@ -115,7 +115,7 @@ def test_failures_are_retried_as_the_options_say():
         with raises(synaxis.JobError, 'OSError: down') as caught:
             jobs['os'].result()
         assert caught.exception.code == 'DEAD' and caught.exception.trace.startswith('    at fail (')
-        assert "the result of the task 'fail' is not JSON" in jobs['set'].status().error.message
+        assert f'the result of the task {fail.name!r} is not JSON' in jobs['set'].status().error.message
 
         assert jobs['dead'].status().error == synaxis.Failure('DeadLetter', 'no', 'DeadLetter: no')
         assert not jobs['os'].cancel() and jobs['os'].status().error.type == 'OSError'
@@ -239,7 +239,7 @@ def test_a_cancelled_job_commits_nothing_and_spares_its_batch():
         with running(app, concurrency=4):
             started.wait(PATIENCE)
             status = jobs[0].status()
-            assert (status.state, status.progress, status.task) == ('running', {'done': 1}, 'lead')
+            assert (status.state, status.progress, status.task) == ('running', {'done': 1}, lead.name)
             assert not jobs[0].cancel() and jobs[1].cancel(force=True)
             release.set()
         drain(app)

@@ -1,0 +1,94 @@
+"""Stores many jobs in a few round trips, alone or as a batch (docs/internals/libraries.md, "Tasks")."""
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from ._channel import Kind, request
+from ._errors import TRANSIENT, Error, UnknownOutcomeError, with_upgrade_advice
+from ._job import Job
+from ._protocol import Command, as_dict, decode, encode, random_id
+from ._runtime import run
+from ._task import Call
+from ._task_run import log
+
+if TYPE_CHECKING:
+    from ._tasks import Tasks
+
+ROUND_JOBS_MAX = 2500
+ROUND_BYTES_MAX = 2 << 20  # This counts only the payloads.
+
+
+class Jobs(list[Job[Any]]):
+    """The jobs that Tasks.enqueue_many() returns. For a batch, `last` is the job of its last step."""
+    last: Job[Any] | None = None
+
+
+def enqueue_many(app: 'Tasks', calls: list[Call], then: Call | None) -> Jobs:
+    batch = random_id() if then is not None else None
+    calls = calls if then is None else [*calls, then]
+    for call in calls:
+        if not (isinstance(call, Call) and call._task._app is app):
+            raise TypeError(f'enqueue_many() takes what prepare() returns for the tasks of this Tasks, not {call!r}')
+        if (options := call._task._options).nx or (batch and (options.id or options.unique)):
+            raise TypeError(f'enqueue_many() refuses nx, and in a batch also id and unique, which {call.task!r} has')
+    if then and then._task._delay():
+        raise TypeError('the last step of a batch cannot have delay or at')
+    made = [call._task._command(call, batch if number < len(calls) else None) for number, call in enumerate(calls, 1)]
+    if app._captured is not None:
+        ids = [app._capture(call) for call, _ in made]
+    elif batch:
+        *members, last = (command for _, command in made)
+        last_id, *ids = _store(app, [[*last, 'AFTER', batch, len(members)], *members], True)
+        ids.append(last_id)
+    else:
+        ids = _store(app, [command for _, command in made], False)
+    jobs = Jobs(call._task._job(id) for call, id in zip(calls, ids))
+    jobs.last = jobs.pop() if batch else None
+    return jobs
+
+
+def _rounds(commands: list[Command]) -> Iterator[list[Command]]:
+    part: list[Command] = []
+    size = 0
+    for command in commands:
+        if part and (len(part) == ROUND_JOBS_MAX or size + len(encode(command[2])) > ROUND_BYTES_MAX):
+            yield part
+            part, size = [], 0
+        part.append(command)
+        size += len(encode(command[2]))
+    yield from [part] if part else []
+
+
+def _store(app: 'Tasks', commands: list[Command], is_batch: bool) -> list[str]:
+    """Returns the jobs' IDs. A batch's rounds are transactions, so one that needs a single round is atomic."""
+    for queue in {str(command[1]) for command in commands}:
+        app.queue(queue)
+    prefix, ids = random_id(), []
+    commands = [[*command[:3], 'IDEM', f'{prefix}/{index}', *command[3:]] for index, command in enumerate(commands)]
+    try:
+        for part in _rounds(commands):
+            replies = run(request(app.client._cluster, Kind.TRANSACTION if is_batch else Kind.PIPELINE, *part))
+            for reply in replies:
+                if isinstance(reply, Error):
+                    raise reply if all(isinstance(other, Error) for other in replies) else _partial(reply)
+                ids.append(decode(as_dict(reply)['id'] if isinstance(reply, list) else reply))
+    except BaseException as error:
+        if is_batch and ids:
+            _cancel_last_step(app, ids[0])
+        if isinstance(error, Error):
+            is_partial = ids or (not is_batch and isinstance(error, TRANSIENT))
+            raise _partial(error) if is_partial else with_upgrade_advice(error) from None
+        raise
+    return ids
+
+
+def _partial(error: Error) -> Error:
+    if isinstance(error, UnknownOutcomeError):
+        return error
+    return UnknownOutcomeError(f'some of the jobs may have been stored: {error}', error.code)
+
+
+def _cancel_last_step(app: 'Tasks', id: str) -> None:
+    try:
+        app.client.queue(app.job(id).queue).cancel(id)
+    except Error as error:
+        log.error('the job %s waits for an incomplete batch until you cancel it: %s', id, error)
