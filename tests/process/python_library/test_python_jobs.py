@@ -65,7 +65,7 @@ def test_threads_and_a_forked_child_call_and_leave_no_keys():
         assert list(pool.map(lambda number: jobs.call(json=number, timeout=PATIENCE), range(100))) == list(range(100))
         assert client.command('KEYS', '*') == []
 
-        unanswered = in_background(jobs.call, json=0, group='nobody', delay=LONG, timeout=LONG)
+        unanswered = in_background(jobs.call, json=0, delay=LONG, timeout=LONG)
         wait_for('the delayed job', lambda: list(jobs.scan('delayed')))
         child = multiprocessing.get_context('fork').Process(target=lambda: jobs.call(json=1, timeout=PATIENCE))
         child.start()
