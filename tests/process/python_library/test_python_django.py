@@ -117,7 +117,7 @@ assert {name: its['tz'] for (_, name), its in backend.app._schedules.items()} ==
 '''
 TRACED = '''
 import json, synaxis
-from opentelemetry import trace
+from opentelemetry import baggage, context, trace
 from opentelemetry.sdk.trace import TracerProvider, export
 from tasks_tracing import trace_tasks
 
@@ -135,7 +135,7 @@ async def charge():
 
 @app.task
 def ship():
-    raise OSError('no lorry')
+    raise OSError(f'no lorry for {baggage.get_baggage("tenant")}')
 '''
 
 
@@ -151,10 +151,10 @@ def test_a_trace_spans_the_producer_the_worker_and_a_chain():
     python = recent_python('opentelemetry.sdk')
     with application() as (app, _):
         project = Project([app.node], python, {'shop.py': TRACED})
-        project.run('-c', 'import asyncio, shop; asyncio.run(shop.charge.aenqueue())')
+        project.run('-c', 'import asyncio, shop; shop.context.attach(shop.baggage.set_baggage("tenant", "ann")); asyncio.run(shop.charge.aenqueue())')
         project.run('-m', 'synaxis', 'worker', 'shop', '--until-empty')
         spans = {span['name']: span for span in map(json.loads, (project.folder / 'spans').read_text().splitlines())}
-    path = [spans[name] for name in ('send charge', 'process charge', 'bank', 'send ship', 'process ship')]
+    path = [spans[name] for name in ('send shop.charge', 'process shop.charge', 'bank', 'send shop.ship', 'process shop.ship')]
     assert [span['parent_id'] for span in path] == [None, *(span['context']['span_id'] for span in path[:-1])]
     assert len({span['context']['trace_id'] for span in path}) == 1
-    assert path[-1]['status'] == {'status_code': 'ERROR', 'description': 'OSError: no lorry'}
+    assert path[-1]['status'] == {'status_code': 'ERROR', 'description': 'OSError: no lorry for ann'}
