@@ -66,7 +66,7 @@ const timeoutError = (id: string, timeout: number): Error =>
  * Returns the result in the description of a message that has ended, or throws a JobError.
  * @internal
  */
-export function resultOf(description: Fields): unknown {
+export function resultOf({ json }: Cluster, description: Fields): unknown {
   const { id, state, reason, trace } = asMessageState(description);
   const fail = (code: string, text: string): JobError => new JobError(code, id, parseFailure(text));
   if (state === 'dead' || state === 'discarded') {
@@ -76,7 +76,7 @@ export function resultOf(description: Fields): unknown {
   const [result, type] = [asBytes(description.result), String(description.result_type)];
   if (type === 'invalid' || type === 'error') throw fail(type === 'error' ? 'FAILED' : 'BADRESULT', asText(result));
   try {
-    return type === 'json' ? JSON.parse(asText(result)) : result;
+    return type === 'json' ? json.read('result', asText(result)) : result;
   } catch (error) {
     throw fail('BADRESULT', describe(error));
   }
@@ -128,6 +128,6 @@ export async function call(cluster: Cluster, topic: string, payload: Value, opti
   return withTimeout(timeout, options.signal, () => timeoutError(id, timeout), async (signal) => {
     await watch(probe(cluster, topic), [signal]);
     id = await publish(cluster, topic, payload, { ...rest, ...asked, signal });
-    return resultOf(asFields(await waitForEnd(cluster, topic, id, signal)));
+    return resultOf(cluster, asFields(await waitForEnd(cluster, topic, id, signal)));
   });
 }

@@ -6,6 +6,7 @@ import { Cluster, type Logger } from './cluster';
 import { Election } from './election';
 import { type EndpointOptions, type Environment, parseEndpoints } from './endpoint';
 import { describe, LockLostError } from './errors';
+import { Json, type JsonHooks } from './json';
 import type { Lock } from './lock';
 import { applicationCommand, type Command, type Reply } from './protocol';
 import { Queue } from './queue';
@@ -17,10 +18,16 @@ const TIMEOUT_MAX = 100_000;
 /** @internal */
 export const CONNECT_OPTIONS = [
   'user', 'password', 'database', 'clientName', 'timeout', 'logger', 'tls', 'tlsCa', 'tlsCert', 'tlsKey',
-  'tlsServerName',
+  'tlsServerName', 'encode', 'decode',
 ] as const;
 
-export interface ConnectOptions extends EndpointOptions, Abortable {
+/**
+ * The running test servers, by URL, and what replaces the environment for them, whose login is for another cluster.
+ * @internal
+ */
+export const testServers = new Map<string, Environment>();
+
+export interface ConnectOptions extends EndpointOptions, JsonHooks, Abortable {
   /** How long a call keeps trying, apart from the time that it is asked to wait: 30 s by default, at most 100 s. */
   timeout?: number;
   /** The default is `console`. */
@@ -99,7 +106,7 @@ export class Client {
     const timeout = this.#cluster.timeout + (wait === Infinity ? wait : duration('wait', wait));
     const lane = wait > 0 ? 'waiting' : 'exclusive';
     const kind = idempotent ? 'idempotent' : 'once';
-    return request(this.#cluster, kind, applicationCommand(command), { lane, timeout, signal });
+    return request(this.#cluster, kind, applicationCommand(command, this.#cluster.json), { lane, timeout, signal });
   }
 
   /**
@@ -135,17 +142,7 @@ export class Client {
  * @param nodes Every node, as in 'n1,n2:7389' or 'redis://:password@n1,n2,n3'. The default is $SYNAXIS_NODES.
  */
 export async function connect(nodes?: string | readonly string[], options: ConnectOptions = {}): Promise<Client> {
-  return connectWith(process.env, nodes ?? process.env.SYNAXIS_NODES ?? '', options);
-}
-
-/**
- * Connects as connect() does, but takes the default credentials and TLS settings from `env`.
- * @internal
- */
-export async function connectWith(
-  env: Environment, nodes: string | readonly string[], options: ConnectOptions,
-): Promise<Client> {
-  const cluster = clusterOf(env, nodes, options);
+  const cluster = clusterOf(nodes, options);
   const { signal } = options;
   try {
     await request(cluster, 'read', ['HELLO'], { signal }); // Unlike PING, HELLO needs no permission.
@@ -161,11 +158,12 @@ export async function connectWith(
  * @internal
  */
 export function clusterOf(
-  env: Environment, nodes: string | readonly string[], options: ConnectOptions, exitsWhenIdle = false,
+  nodes: string | readonly string[] = process.env.SYNAXIS_NODES ?? '', options: ConnectOptions, exitsWhenIdle = false,
 ): Cluster {
   checkOptions(options, ...CONNECT_OPTIONS);
   const { timeout = DEFAULT_TIMEOUT, logger = console, clientName } = options;
   if (typeof logger.warn !== 'function') throw new TypeError('logger must have the method warn()');
-  const endpoints = parseEndpoints(nodes, options, env);
-  return new Cluster(endpoints, duration('timeout', timeout, 100, TIMEOUT_MAX), logger, clientName, exitsWhenIdle);
+  const endpoints = parseEndpoints(nodes, options, testServers.get(String(nodes)) ?? process.env);
+  const limit = duration('timeout', timeout, 100, TIMEOUT_MAX);
+  return new Cluster(endpoints, limit, logger, new Json(options), clientName, exitsWhenIdle);
 }

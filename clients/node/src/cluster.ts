@@ -5,7 +5,8 @@
  * request waits, the client therefore checks the node, and leaves only if another gives a better answer.
  */
 import type { Endpoint } from './endpoint';
-import { StoppedError } from './errors';
+import { printable, StoppedError } from './errors';
+import type { Json } from './json';
 import { Limiter } from './limiter';
 import { Node, POOL_SIZE } from './node';
 import { Registry } from './registry';
@@ -37,7 +38,8 @@ export class Cluster {
   private nextWarning = -Infinity;
 
   constructor(
-    endpoints: Endpoint[], readonly timeout: number, private readonly logger: Logger, readonly clientName?: string,
+    endpoints: Endpoint[], readonly timeout: number, private readonly logger: Logger, readonly json: Json,
+    readonly clientName?: string,
     /** Only requests keep the process alive, instead of the open client. */
     readonly exitsWhenIdle = false,
   ) {
@@ -54,7 +56,7 @@ export class Cluster {
 
   warn(text: string): void {
     try {
-      this.logger.warn(`synaxis: ${text}`);
+      this.logger.warn(`synaxis: ${printable(text)}`);
     } catch {
       // A broken logger must not keep a delivery from being reported.
     }

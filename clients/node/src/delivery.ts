@@ -29,6 +29,9 @@ export interface Success {
   commands: Argument[][] | undefined;
 }
 
+/** A failure is `final` if the server has refused the job's commands, and `stale` if it has refused the receipt. */
+export type Finality = 'final' | 'stale' | 'open';
+
 /** Decides about a delivery in place of the worker's options and the topic's. Tasks have one for each delivery. */
 export interface Policy {
   readonly timeLimit: number;
@@ -37,8 +40,10 @@ export interface Policy {
   readonly unsent: Promise<void> | undefined;
   /** This is the handler. */
   handle(): Promise<Success>;
-  /** Reports a failed delivery. `isFinal` means that the server has refused its commands, so that no retry can help. */
-  reject(error: unknown, reason: string, isFinal: boolean): Promise<void>;
+  /** The handler has exceeded its time limit, and nothing that it still does counts. */
+  onOverdue(): void;
+  /** Logs a failure, and returns the options of QUEUE.NACK and the reason. */
+  judge(error: unknown, reason: string, finality: Finality): Promise<[Command, string]>;
 }
 
 /** What the deliveries of one QUEUE.CONSUME have in common. */
@@ -175,6 +180,10 @@ export class Delivery<T> implements Message<T> {
     return this.#isUnreported;
   }
 
+  get isStopping(): boolean {
+    return this.#terms.stopping.aborted;
+  }
+
   get lost(): boolean {
     this.#checkClock();
     return (this.#wasToldOfLoss = this.#loss !== undefined);
@@ -191,7 +200,7 @@ export class Delivery<T> implements Message<T> {
   }
 
   json(): T {
-    return JSON.parse(this.payload.toString()) as T;
+    return this.#terms.group.cluster.json.read('json', this.payload.toString()) as T;
   }
 
   commit(...given: (Command | CommitOptions)[]): Promise<Reply[]> {
@@ -219,6 +228,7 @@ export class Delivery<T> implements Message<T> {
     const handled = this.#runHandler(handler);
     const failure = await (hung ? Promise.race([handled, hung]) : handled);
     if (!this.#isHandled) this.#terms.onAbandoned(handled);
+    if (this.#overdue) this.#policy?.onOverdue();
     await this.#finish(this.#report(failure, onAckSent).catch((error: unknown) => {
       this.#isUnreported = !hasCode(error, 'STALERECEIPT');
       throw error;
@@ -325,8 +335,11 @@ export class Delivery<T> implements Message<T> {
     if (chain) void this.#noteCommit(this.#executeWhenRoom(chain));
     const commitFailure = await this.#commit;
     const cause = commitFailure?.error;
+    const { cluster } = this.#terms.group;
     // The server has settled the message.
-    if (cause instanceof CommitError) return this.#terms.group.cluster.warn(cause.message);
+    if (cause instanceof CommitError) {
+      return void await (this.#policy?.judge(cause, describe(cause), 'final') ?? cluster.warn(cause.message));
+    }
     // As with a plain acknowledgement, neither an outage nor a stale receipt is a failure of the handler.
     if (chain && (isTransient(cause) || hasCode(cause, 'STALERECEIPT')) && !this.#isExcused) {
       void this.#repeat(chain, cause);
@@ -335,7 +348,7 @@ export class Delivery<T> implements Message<T> {
     const failure = stoppedHalfway(cause) ? { error: new DeadLetter(cause.message) } : handlerFailure ?? commitFailure;
     const isCommitted = this.#commit !== undefined && !commitFailure;
     if (failure) return this.#reportFailure(failure.error, isCommitted, Boolean(chain));
-    if (this.#wantsResult) return this.#acknowledge(await resultOptions(this.#result), onAckSent);
+    if (this.#wantsResult) return this.#acknowledge(await resultOptions(cluster.json, this.#result), onAckSent);
     if (!isCommitted) await this.#acknowledge(options ?? [], onAckSent);
   }
 
@@ -379,17 +392,20 @@ export class Delivery<T> implements Message<T> {
         return this.handBack();
       }
     }
+    const [mode, reason] = rejection(error);
+    if (this.#policy) {
+      onFailure(this.id);
+      const finality = isFromChain ? 'final' : 'open';
+      return this.#reject(...await this.#policy.judge(error, reason, this.#isStale ? 'stale' : finality));
+    }
     if (error instanceof DeadLetter) {
       group.cluster.warn(`the handler made the message ${this.id} a dead letter: ${error.message}`);
     } else if (!(error instanceof Retry)) {
-      const text = describe(error, { withStack: true });
-      group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${text}`);
+      group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${reason}`);
     }
-    const [mode, reason] = rejection(error);
     if (isCommitted) return this.#wantsResult ? this.#acknowledge(typedResult('error', reason), ignore) : undefined;
     onFailure(this.id);
-    const policy = this.#policy;
-    await (policy ? this.#settle(() => policy.reject(error, reason, isFromChain)) : this.#reject(mode, reason));
+    await this.#reject(mode, reason);
   }
 
   #reject(mode: Command, reason: string): Promise<void> {
@@ -419,7 +435,7 @@ export class Delivery<T> implements Message<T> {
   async #transact(given: Command[], options: CommitOptions): Promise<Reply[]> {
     const unknown = Object.keys(options).find((name) => name !== 'throwOnError');
     if (unknown !== undefined) throw new TypeError(`unknown option '${unknown}': the only option is throwOnError`);
-    const commands = given.map(applicationCommand);
+    const commands = given.map((command) => applicationCommand(command, this.#terms.group.cluster.json));
     // With EARLY, the message stays in flight until a second acknowledgement brings the handler's result.
     return this.#executeWhenRoom(() => this.#commitOnce(commands, this.#wantsResult ? ['EARLY'] : []));
   }

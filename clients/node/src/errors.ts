@@ -97,5 +97,10 @@ export function describe(error: unknown, { withStack = false } = {}): string {
   }
 }
 
+/** Escapes control characters, so that a job's data cannot forge a line of the log. Stack frames keep their lines. */
+export const printable = (text: string): string =>
+  text.replace(/(?!\n {4}at )[\p{Cc}\u2028\u2029]/gu, (character) =>
+    (character === '\n' ? '\\n' : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`));
+
 /** Handles the rejection of a promise whose failure does not matter, or is reported elsewhere. */
 export const ignore = (): undefined => undefined;

@@ -17,7 +17,7 @@ const SHARED_RESULT_MAX = 16 << 10; // A larger result would hold up other ackno
 const PIPELINED_AGE_MAX = 1000;
 const REASON_LENGTH_MAX = 4096;
 const NO_ROOM_LOG_INTERVAL = 10_000;
-const TOPIC_BYTES_MAX = 1024;
+export const TOPIC_BYTES_MAX = 1024;
 const GROUP_BYTES_MAX = 128;
 
 /** Acknowledgements that are not sent yet. */
@@ -54,6 +54,11 @@ export class Group {
   /** A name that is too long gets LIMIT, which no waiting can cure. */
   get hasValidNames(): boolean {
     return Buffer.byteLength(this.topic) <= TOPIC_BYTES_MAX && Buffer.byteLength(this.name) <= GROUP_BYTES_MAX;
+  }
+
+  /** The topic's limit on deliveries, as it was last read. It is Infinity if there is none, or none is known. */
+  get knownMaxDeliveries(): number {
+    return this.maxDeliveries || Infinity;
   }
 
   command(name: string, ...rest: Command): Command {

@@ -25,7 +25,7 @@ export {
 } from './queue';
 export type { Schedule, ScheduleInfo, ScheduleOptions } from './schedule';
 export type { Counts, MessageState, Outcome, ScanState } from './state';
-export { type RunningJob, Task, type TaskCall, type TaskHook } from './task';
+export { type FailureHook, PreparedCall, type RunningJob, Task, type TaskCall, type TaskHook } from './task';
 export type { JobOptions, TaskDefaults, TaskOptions } from './task_options';
 export type { TaskWorkOptions } from './task_worker';
 export { Tasks, type TasksOptions } from './tasks';

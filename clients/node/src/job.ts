@@ -4,6 +4,7 @@ import { JobError, readEnd, resultOf } from './call';
 import type { Cluster } from './cluster';
 import { describe, hasCode, isTransient } from './errors';
 import { type JobFailure, jobFailureOf, parseFailure } from './failure';
+import type { Json } from './json';
 import { asFields, asHeaders, asText, type Command, type Fields, type Reply } from './protocol';
 import { type Kind, request } from './request';
 import { asMessageState, type MessageState, type Outcome, topicOf } from './state';
@@ -46,26 +47,31 @@ export interface JobStatus<R = unknown> {
 /** Returns true if the server lacks the topic or the partition that an ID names. */
 const isAbsent = (error: unknown): boolean => hasCode(error, 'NOTOPIC') || /is not a message ID/.test(describe(error));
 
-/** Any program may store a progress or a result, so one that is not JSON is returned as bytes. */
-function jsonOf(reply: Reply | undefined): unknown {
+/**
+ * Sets a member of a status. Any program may have stored it, so what is not JSON is returned as bytes. A value that
+ * cannot arrive equal throws when it is read, which leaves the rest of the status usable.
+ */
+function setValue(status: JobStatus, name: 'progress' | 'result', reply: Reply | undefined, json?: Json): void {
   try {
-    return reply ? JSON.parse(asText(reply)) : undefined;
-  } catch {
-    return reply;
+    status[name] = reply && json ? json.read(name, asText(reply)) : reply ?? undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError) status[name] = reply;
+    else Object.defineProperty(status, name, { get() { throw error; } });
   }
 }
 
-function statusOf(fields: Fields): JobStatus {
+function statusOf(json: Json, fields: Fields): JobStatus {
   const { id, state, deliveries } = asMessageState(fields);
-  const isRaw = fields.result && String(fields.result_type) !== 'json';
-  return {
+  const status: JobStatus = {
     id, state: STATES[state] ?? 'unknown', outcome: state in STATE_OF_OUTCOME ? state as Outcome : undefined,
-    task: asHeaders(fields.headers ?? [])[TASK_HEADER], attempts: deliveries, progress: jsonOf(fields.progress),
-    result: isRaw ? fields.result : jsonOf(fields.result),
+    task: asHeaders(fields.headers ?? [])[TASK_HEADER], attempts: deliveries,
     error: state !== 'succeeded' && String(fields.reason ?? '') ? jobFailureOf(asText(fields.reason)) : undefined,
     enqueuedAt: dateOf(fields.published), startedAt: dateOf(fields.started),
     finishedAt: dateOf(fields.ended ?? fields.died),
   };
+  setValue(status, 'progress', fields.progress, json);
+  setValue(status, 'result', fields.result, String(fields.result_type) === 'json' ? json : undefined);
+  return status;
 }
 
 /** One call of a task. `R` is the type of its result, which is not checked. */
@@ -96,10 +102,10 @@ export class Job<R = unknown> {
   /** Waits for the result. It rejects with a JobError whose code is DEAD, CANCELLED or NORESULT if there is none. */
   async result(options: WaitOptions = {}): Promise<R> {
     return readEnd(this.#cluster(), this.#topic, this.id, options, async (fields, signal) => {
-      if (fields.result) return resultOf(fields) as R;
+      if (fields.result) return resultOf(this.#cluster(), fields) as R;
       const { state, outcome = 'cancelled', result } = await this.#endOf(fields, signal);
       if (state === 'cancelled') throw new JobError('CANCELLED', this.id, parseFailure(`it was ${outcome}`));
-      return result === undefined ? resultOf(fields) as R : result;
+      return result === undefined ? resultOf(this.#cluster(), fields) as R : result;
     });
   }
 
@@ -120,7 +126,7 @@ export class Job<R = unknown> {
   }
 
   async #statusOf(fields: Fields, signal: AbortSignal | undefined): Promise<JobStatus<R>> {
-    const [status, state] = [statusOf(fields), asText(fields.state)];
+    const [status, state] = [statusOf(this.#cluster().json, fields), asText(fields.state)];
     const mayHaveRecord = state === 'succeeded' ? !fields.result : state === 'finished' && !this.#isNew;
     return (mayHaveRecord ? await withRecord(this.#cluster(), this.#topic, status, signal) : status) as JobStatus<R>;
   }

@@ -2,7 +2,7 @@
  * Runs the last delivery of a message alone if its previous one may have crashed a process.
  *
  * A crash also uses up a delivery of the messages that the process merely holds. Those that cannot run yet are
- * therefore handed back, and only one last delivery waits here.
+ * therefore handed back, and only one last delivery waits here. The workers of all queues of tasks share one instance.
  */
 import type { Delivery } from './delivery';
 import type { Group } from './group';
@@ -28,8 +28,10 @@ export class LastDeliveries<T> {
   /** These deliveries are admitted, and not yet reported. */
   private readonly held = new Set<Delivery<T>>();
   private last: { delivery: Delivery<T>; beganAt: number } | undefined;
+  /** These wake the workers when a last delivery has ended. */
+  readonly onResume: (() => void)[] = [];
 
-  constructor(private readonly group: Group, private readonly stopping: AbortSignal) {}
+  constructor(private readonly stopping: AbortSignal) {}
 
   /** True while the worker must not ask for messages. */
   get isPaused(): boolean {
@@ -37,31 +39,31 @@ export class LastDeliveries<T> {
   }
 
   /** Returns the deliveries of a batch that may run, after handing back the others. */
-  async admit(batch: Delivery<T>[]): Promise<Delivery<T>[]> {
+  async admit(group: Group, batch: Delivery<T>[]): Promise<Delivery<T>[]> {
     const suspects = batch.filter(this.isSuspect);
-    const limit = suspects.length > 0 ? await this.group.topicMaxDeliveries() : Infinity;
+    const limit = suspects.length > 0 ? await group.topicMaxDeliveries() : Infinity;
     const lasts = new Set(suspects.filter(({ deliveries, policy }) => {
       const max = Math.min(limit, policy?.maxDeliveries ?? Infinity);
       return deliveries >= (max > MARGIN_ABOVE ? max - 1 : max);
     }));
     const kept = [...lasts].find((delivery) => this.mayKeep(delivery));
     if (kept) this.last = { delivery: kept, beganAt: Infinity };
-    const admitted = kept ? [kept] : batch.filter((delivery) => !lasts.has(delivery));
+    const admitted = kept ? [kept] : batch.filter((delivery) => !lasts.has(delivery) && !this.isPaused);
     for (const delivery of admitted) this.held.add(delivery);
     const others = batch.filter((delivery) => !this.held.has(delivery));
-    await Promise.all(others.map((delivery) => delivery.handBack(kept ? 0 : HAND_BACK_DELAY)));
+    await Promise.all(others.map((delivery) => delivery.handBack(this.isPaused ? 0 : HAND_BACK_DELAY)));
     return admitted;
   }
 
   /** For a last delivery, waits a bounded time until the worker holds no other. */
-  async waitUntilAlone(delivery: Delivery<T>): Promise<void> {
+  async waitUntilAlone(group: Group, delivery: Delivery<T>): Promise<void> {
     const { last } = this;
     if (last?.delivery !== delivery) return;
     const deadline = now() + Math.min(delivery.visibility, WAIT_MAX);
     const mustWait = (): boolean => this.held.size > 1 && !this.stopping.aborted;
     while (mustWait() && now() < deadline) await pause(TICK);
     if (mustWait()) {
-      this.group.cluster.warn(
+      group.cluster.warn(
         `the last delivery of the message ${delivery.id} starts beside other handlers, which did not finish in time`);
     }
     last.beganAt = now();
@@ -76,7 +78,9 @@ export class LastDeliveries<T> {
 
   noteReported(delivery: Delivery<T>): void {
     this.held.delete(delivery);
-    if (this.last?.delivery === delivery) this.last = undefined;
+    if (this.last?.delivery !== delivery) return;
+    this.last = undefined;
+    for (const wake of this.onResume) wake();
   }
 
   /** Returns true if the previous delivery may have ended in a crash. */

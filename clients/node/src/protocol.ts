@@ -6,6 +6,7 @@ import { types } from 'node:util';
 
 import { checkArray, nonEmpty } from './arguments';
 import { SynaxisError } from './errors';
+import type { Json } from './json';
 
 /** Binary data: an ArrayBuffer, a SharedArrayBuffer, a DataView or any typed array, including a Buffer. */
 export type Bytes = ArrayBufferLike | ArrayBufferView;
@@ -47,11 +48,12 @@ export function encode(value: Value): Argument {
 }
 
 /** Encodes a command that the application has composed, and refuses one that would change its connection. */
-export function applicationCommand(command: Command): Argument[] {
+export function applicationCommand(command: Command, json: Json): Argument[] {
   checkArray('a command', command);
   // ioredis rewrites the replies of some commands whose names are in lower case.
   const words = nonEmpty('the name of a command', command[0]).trim().toUpperCase().split(/\s+/);
-  const encoded = [...words, ...command.slice(1)].map(encode);
+  const isPublish = words[0]?.startsWith('QUEUE.PUBLISH');
+  const encoded = [...words, ...command.slice(1)].map((value) => encode(isPublish ? json.payload(value) : value));
   const name = words[0] === 'CLIENT' ? encoded.slice(0, 2).join(' ').toUpperCase() : String(words[0]);
   if (STATEFUL_COMMANDS.has(name)) throw new TypeError(`${name} would change a shared connection: use ioredis for it`);
   return encoded;

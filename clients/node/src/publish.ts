@@ -56,7 +56,7 @@ function outcomeArguments({ outcome, group, unique, batch, after }: PublishOptio
 }
 
 /** Returns the ID in the reply to QUEUE.PUBLISH. */
-function idOf(reply: Reply, { unique, nx }: PublishOptions): string {
+export function idOf(reply: Reply, { unique, nx }: PublishOptions): string {
   if (unique === undefined) return asText(reply);
   const id = asText(field(reply, 'id'));
   if (!nx || field(reply, 'stored') === 1) return id;
@@ -103,41 +103,50 @@ export async function publish(
   cluster: Cluster, topic: string, payload: Value, options: PublishOptions,
 ): Promise<string> {
   const { id, rest } = parseOptions(options);
-  const head = ['QUEUE.PUBLISH', topic, payload];
+  const head = ['QUEUE.PUBLISH', topic, cluster.json.payload(payload)];
   return idOf(await sendOnce(cluster, head, [...option('ID', id), ...rest], options, sendOne), options);
 }
 
-/** Returns a publish for a transaction. It needs no ID of its own, because a receipt keeps it from being repeated. */
-export function publishCommand(topic: string, payload: Value, options: PublishOptions): Command {
-  return ['QUEUE.PUBLISH', topic, payload, ...option('ID', options.id), ...parseOptions(options).rest];
+/** Returns a publish for a pipeline or a transaction. It needs no `idem` if a receipt keeps it from being repeated. */
+export function publishCommand(topic: string, payload: Value, options: PublishOptions, idem?: string): Command {
+  const { id, rest } = parseOptions(options);
+  return ['QUEUE.PUBLISH', topic, payload, ...option('IDEM', idem), ...option('ID', id), ...rest];
 }
 
-/** Yields the payloads of each command. All libraries split a batch alike, so any of them can repeat it. */
-function* split(payloads: Argument[]): Generator<Argument[]> {
-  let part: Argument[] = [];
+/** Yields the items of each request. All libraries split a batch of payloads alike, so any of them can repeat it. */
+export function* split<T>(
+  items: T[], sizeOf: (item: T) => number, itemsMax = BATCH_PAYLOADS_MAX, bytesMax = BATCH_BYTES_MAX,
+): Generator<T[]> {
+  let part: T[] = [];
   let bytes = 0;
-  for (const payload of payloads) {
-    const size = Buffer.byteLength(payload);
-    if (part.length === BATCH_PAYLOADS_MAX || (part.length > 0 && bytes + size > BATCH_BYTES_MAX)) {
+  for (const item of items) {
+    const size = sizeOf(item);
+    if (part.length === itemsMax || (part.length > 0 && bytes + size > bytesMax)) {
       yield part;
       part = [];
       bytes = 0;
     }
-    part.push(payload);
+    part.push(item);
     bytes += size;
   }
   if (part.length > 0) yield part;
 }
 
-async function sendPart(link: Link, command: Argument[]): Promise<string[]> {
-  const results = asList(checked((await link.send([command]))[0]));
+/** Throws the most lasting error among the results of several publishes, of which others may have succeeded. */
+export function checkResults(link: Link, results: Reply[]): void {
   const errors = results.filter((result) => result instanceof SynaxisError);
   const failure = errors.find((error) => !isTransient(error)) ?? errors[0];
-  if (!failure) return results.map(asText);
+  if (!failure) return;
   if (errors.length < results.length || errors.some((error) => error instanceof UnknownOutcomeError)) {
     link.notePartialEffect();
   }
   throw failure;
+}
+
+async function sendPart(link: Link, command: Argument[]): Promise<string[]> {
+  const results = asList(checked((await link.send([command]))[0]));
+  checkResults(link, results);
+  return results.map(asText);
 }
 
 export async function publishBatch(
@@ -149,12 +158,12 @@ export async function publishBatch(
     throw new RangeError(`id has at most ${BATCH_ID_BYTES_MAX} bytes`);
   }
   const { signal } = options;
-  const encoded = Array.from(payloads, encode);
+  const encoded = Array.from(payloads, (payload) => encode(cluster.json.payload(payload)));
   if (encoded.some((payload) => Buffer.byteLength(payload) > PAYLOAD_BYTES_MAX)) {
     throw new RangeError(`a payload has at most ${PAYLOAD_BYTES_MAX} bytes`);
   }
   const ids: string[] = [];
-  for (const part of split(encoded)) {
+  for (const part of split(encoded, (payload) => Buffer.byteLength(payload))) {
     const head = ['QUEUE.PUBLISHBATCH', topic, part.length, ...part];
     const tail = [...option('ID', id && `${id}/${ids.length}`), ...rest];
     try {

@@ -223,7 +223,7 @@ export class Queue {
   /** Waits for a message that was published with `outcome`, and returns its result as call() does. */
   async result<R = unknown>(id: string, options: WaitOptions = {}): Promise<R> {
     if (topicOf(id) !== this.topic) throw new TypeError(`'${id}' is not a message of the topic '${this.topic}'`);
-    return readEnd(this.#cluster, this.topic, id, options, resultOf) as Promise<R>;
+    return readEnd(this.#cluster, this.topic, id, options, (end) => resultOf(this.#cluster, end)) as Promise<R>;
   }
 
   /** Publishes a message, and returns its ID once it is durable. Retries never add a second message. */
@@ -296,8 +296,9 @@ export class Queue {
    * Defines a recurring message, and publishes it in the background until it is stopped or removed, or the client is
    * closed. Any number of processes may do so: no occurrence is published twice.
    */
-  schedule(name: string, options: ScheduleOptions): Promise<Schedule> {
-    return new ScheduleStore(this.#cluster, this.topic).start(name, options);
+  async schedule(name: string, options: ScheduleOptions): Promise<Schedule> {
+    const payload = this.#cluster.json.payload(options.payload);
+    return new ScheduleStore(this.#cluster, this.topic).start(name, { ...options, payload });
   }
 
   /** Removes a schedule for all processes, and returns whether it existed. */

@@ -1,8 +1,9 @@
 /** The options and the arguments of jobs, and their form in a message. */
 import { checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
+import { TOPIC_BYTES_MAX } from './group';
+import type { Json } from './json';
 import type { Command } from './protocol';
 import { PAYLOAD_BYTES_MAX, PRIORITY_MAX } from './publish';
-import { resultAsJson } from './result';
 import type { ScheduleOptions } from './schedule';
 import { DAY } from './time';
 
@@ -52,7 +53,9 @@ export interface JobOptions extends TaskDefaults, Recurrence {
   at?: Date;
   /** Enqueueing this task with the same ID within two minutes returns the first job, unless it was cancelled. */
   id?: string;
-  /** Any repeat of `id` fails with the code DUPLICATE instead. */
+  /** While a job of this task with the same key waits for its first attempt, enqueueing returns that job. */
+  unique?: string;
+  /** Any repeat of `id` or `unique` fails with the code DUPLICATE instead. */
   nx?: boolean;
 }
 
@@ -69,8 +72,14 @@ const WIRE_NAMES = [
   ['resultTtl', 'result_ttl_ms'],
 ] as const;
 
+/** Returns the name of a queue, unless no topic can have it. */
+export function queueName(name: string, value: unknown): string {
+  if (Buffer.byteLength(nonEmpty(name, value)) <= TOPIC_BYTES_MAX) return value as string;
+  throw new RangeError(`the name of a queue has at most ${TOPIC_BYTES_MAX} bytes`);
+}
+
 const CHECKS: Record<string, (name: string, value: unknown) => unknown> = {
-  queue: nonEmpty,
+  queue: queueName,
   priority: (name, value) => integer(name, value, 0, PRIORITY_MAX),
   delay: (name, value) => duration(name, typeof value === 'number' ? Math.max(value, 0) : value, 0, DELAY_MAX),
   retries: (name, value) => integer(name, value, 0, RETRIES_MAX),
@@ -83,6 +92,7 @@ const CHECKS: Record<string, (name: string, value: unknown) => unknown> = {
     return value;
   },
   id: nonEmpty,
+  unique: nonEmpty,
   retryOn: checkFunction,
 };
 
@@ -112,38 +122,11 @@ export function withHeaders(settings: Settings, headers: Readonly<Record<string,
   return { ...settings, ...checkedOptions<TaskDefaults>(options, ...DEFAULT_NAMES) };
 }
 
-/** Throws unless JSON restores the value as it is. Unless `mayBeVoid`, only a property may be undefined. */
-function checkJson(value: unknown, path: string, parents: unknown[], mayBeVoid = false): void {
-  if (value === undefined && mayBeVoid) return;
-  if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) return;
-  if (parents.includes(value)) throw new TypeError(`${path} contains itself, which JSON cannot express`);
-  if (Array.isArray(value)) {
-    for (const [i, element] of value.entries()) checkJson(element, `${path}[${i}]`, [...parents, value], mayBeVoid);
-    return;
-  }
-  // Test runners such as Jest have an Object.prototype of their own.
-  if (typeof value !== 'object' || Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) !== null) {
-    const kind = value === undefined || typeof value === 'number' ? `${value}` : `of type ${value.constructor?.name}`;
-    throw new TypeError(`${path} is ${kind}, which JSON would not restore: ` +
-      'use only strings, finite numbers, booleans, null, arrays and plain objects');
-  }
-  for (const [key, member] of Object.entries(value)) {
-    if (member !== undefined) checkJson(member, `${path}.${key}`, [...parents, value], mayBeVoid);
-  }
-}
-
-/** Returns a result or a progress report as JSON. Undefined becomes null, so a task may return Promise.all(). */
-export function outcomeAsJson(name: string, value: unknown): string {
-  checkJson(value, name, [], true);
-  return resultAsJson(value);
-}
-
 /** Returns the payload of a job. Undefined arguments at the end are omitted, so that their defaults apply. */
-export function payloadOf(name: string, given: readonly unknown[]): string {
+export function payloadOf(json: Json, name: string, given: readonly unknown[]): string {
   const args = [...given];
   while (args.length > 0 && args.at(-1) === undefined) args.pop();
-  checkJson(args, `the task '${name}': args`, []);
-  const payload = JSON.stringify({ args });
+  const payload = `{"args":${json.write(`the task '${name}': args`, args)}}`;
   if (Buffer.byteLength(payload) > PAYLOAD_BYTES_MAX) {
     throw new RangeError(`the task '${name}': the arguments have more than ${PAYLOAD_BYTES_MAX} bytes`);
   }
@@ -151,12 +134,14 @@ export function payloadOf(name: string, given: readonly unknown[]): string {
 }
 
 /** Returns the arguments in a payload. Python's keyword arguments become a last one. */
-export function argumentsOf(payload: unknown): unknown[] {
-  const { args, kwargs = {} } = (payload ?? {}) as { args?: unknown; kwargs?: unknown };
-  if (!Array.isArray(args) || typeof kwargs !== 'object' || !kwargs || Array.isArray(kwargs)) {
-    throw new TypeError('its payload does not have the form {"args": [...], "kwargs": {...}}');
-  }
-  return Object.keys(kwargs).length > 0 ? [...args as unknown[], kwargs] : args;
+export function argumentsOf(json: Json, payload: string): unknown[] {
+  return json.read('args', payload, (whole) => {
+    const { args, kwargs = {} } = (whole ?? {}) as { args?: unknown; kwargs?: unknown };
+    if (!Array.isArray(args) || typeof kwargs !== 'object' || !kwargs || Array.isArray(kwargs)) {
+      throw new TypeError('the payload does not have the form {"args": [...], "kwargs": {...}}');
+    }
+    return Object.keys(kwargs).length > 0 ? [...args as unknown[], kwargs] : args as unknown[];
+  }) as unknown[];
 }
 
 /** Refuses what the server would refuse only inside a transaction, where it would not prevent the acknowledgement. */

@@ -24,7 +24,7 @@ export async function withRecord(
     if (hasCode(error, 'NOPERM')) return [];
     throw error;
   });
-  const record = text ? JSON.parse(asText(text)) as JobRecord : undefined;
+  const record = text ? cluster.json.read('record', asText(text)) as JobRecord : undefined;
   // A deleted topic may have left a record under the same ID.
   if (record?.state !== 'succeeded' || (status.enqueuedAt && status.enqueuedAt.getTime() !== record.enqueued_at)) {
     return cancelled && status.state === 'unknown' ? { ...status, state: 'cancelled' } : status;

@@ -1,15 +1,23 @@
 /** One attempt at a job: it calls the task, and decides how the message is acknowledged or rejected. */
-import type { Delivery, Policy, Success } from './delivery';
-import { describe, hasCode, ignore, isTransient, lacksRoom } from './errors';
+import type { Delivery, Finality, Policy, Success } from './delivery';
+import { describe, hasCode, isTransient, lacksRoom } from './errors';
+import { formatFailure } from './failure';
 import type { Group } from './group';
 import { DeadLetter, Retry } from './message';
-import type { Argument } from './protocol';
+import { type Argument, asFields, asText, type Command, encode } from './protocol';
+import { publishCommand } from './publish';
 import { request } from './request';
-import { typedResult } from './result';
-import { around, type Application, type Definition, type RunningJob, Task } from './task';
-import { argumentsOf, outcomeAsJson, type Settings, TASK_HEADER, withHeaders } from './task_options';
+import { outcomeAsJson, typedResult } from './result';
+import { killSubprocesses, owning } from './subprocesses';
+import {
+  around, type Application, type Definition, definitionNamed, type Outgoing, outgoing, type RunningJob, Task,
+} from './task';
+import { argumentsOf, type Settings, TASK_HEADER, withHeaders } from './task_options';
+import { withTimeout } from './waiting';
 
 const CRASH_ATTEMPTS = 5; // A job that loses its worker gets at least this many attempts, whatever its retries.
+const HOOK_ATTEMPTS = 5; // A failure hook that keeps crashing its worker is skipped after this many attempts.
+const HOOK_TIME = 60_000;
 const DEPLOYMENT_PAUSE_MIN = 1000;
 const DEPLOYMENT_PAUSE_MAX = 60_000;
 
@@ -30,8 +38,9 @@ export class Run implements RunningJob, Policy {
   readonly #group: Group;
   readonly #definition: Definition | undefined;
   readonly #settings: Settings;
-  readonly #defect: DeadLetter | undefined;
-  readonly #chaining: Promise<Argument[]>[] = [];
+  /** This says why the job cannot run here. Only a DeadLetter means that it cannot run anywhere. */
+  readonly #defect: unknown;
+  readonly #chaining: Promise<Outgoing>[] = [];
   /** This is the latest progress as JSON. */
   #progress = '';
   #lastReport: Promise<void> | undefined;
@@ -43,14 +52,15 @@ export class Run implements RunningJob, Policy {
     this.#delivery = delivery;
     this.#group = group;
     this.task = delivery.headers[TASK_HEADER] ?? '';
-    this.#definition = app.definitions.get(this.task);
-    this.#settings = this.#definition?.settings ?? { ...app.defaults, retries: Infinity };
+    this.#settings = { ...app.defaults, retries: Infinity };
     try {
-      if (!this.task) throw new TypeError(`it lacks the header '${TASK_HEADER}'`);
-      if (this.#definition) this.#settings = withHeaders(this.#settings, delivery.headers);
-      this.args = argumentsOf(delivery.json());
+      if (!this.task) throw new DeadLetter(`the message is not a job: it lacks the header '${TASK_HEADER}'`);
+      this.#definition = definitionNamed(app, this.task);
+      this.task = this.#definition.name;
+      this.#settings = withHeaders(this.#definition.settings, delivery.headers);
+      this.args = argumentsOf(group.cluster.json, delivery.payload.toString());
     } catch (error) {
-      this.#defect = deadLetter('the message is not a job', error);
+      this.#defect = this.#definition ? deadLetter('the job cannot be read', error) : error;
     }
   }
 
@@ -60,12 +70,25 @@ export class Run implements RunningJob, Policy {
   get headers(): Readonly<Record<string, string>> { return this.#delivery.headers; }
   get lost(): boolean { return this.#delivery.lost; }
   get signal(): AbortSignal { return this.#delivery.signal; }
+  get stopping(): boolean { return this.#delivery.isStopping; }
   get timeLimit(): number { return this.#settings.timeLimit; }
   get unsent(): Promise<void> | undefined { return this.#nextReport ?? this.#lastReport; }
   get maxDeliveries(): number { return Math.max(this.#settings.retries + 1, CRASH_ATTEMPTS); }
 
+  get batch(): RunningJob['batch'] {
+    const { 'synaxis-batch-size': size, 'synaxis-batch-failed': failed } = this.headers;
+    return size === undefined ? undefined : { size: Number(size), failed: Number(failed) };
+  }
+
+  async lastProgress<P>(): Promise<P | undefined> {
+    const { cluster, topic, name } = this.#group;
+    const command = ['QUEUE.DESCRIBE', topic, this.id, 'GROUP', name];
+    const { progress } = asFields(await request(cluster, 'read', command, { lane: 'exclusive' }));
+    return progress ? cluster.json.read('progress', asText(progress)) as P : undefined;
+  }
+
   progress(value: unknown): Promise<void> {
-    this.#progress = outcomeAsJson('progress', value);
+    this.#progress = outcomeAsJson(this.#group.cluster.json, 'progress', value);
     if (this.#hasEnded) return Promise.resolve();
     // Reports are sent one at a time, so that the latest wins. Those that pile up meanwhile become one.
     return (this.#nextReport ??= Promise.resolve(this.#lastReport).then(() => {
@@ -77,30 +100,29 @@ export class Run implements RunningJob, Policy {
   chain<A extends unknown[]>(task: Task<A>, ...args: A): void {
     if (this.#hasEnded) throw new TypeError(`the job ${this.id} has ended, so nothing can be chained to it`);
     if (!(task instanceof Task)) throw new TypeError('chain() takes a task, and then its arguments');
-    const command = task.commandToChain(this.#app, args);
-    command.catch(ignore); // It is awaited only if the task succeeds.
-    this.#chaining.push(command);
+    this.#chaining.push(outgoing(this.#app, task.prepare(...args)));
   }
 
   async handle(): Promise<Success> {
-    if (this.#defect) throw this.#defect;
     const definition = this.#definition;
-    if (!definition) throw new Error(`this worker has no task named '${this.task}': import its module`);
+    if (this.#defect || !definition) throw this.#defect;
     if (this.attempt > this.maxDeliveries) {
       throw new DeadLetter(`the job has lost its worker in the last of its ${this.maxDeliveries} attempts`);
     }
+    if (this.#delivery.previous === 'timeout') this.#log(`lost its worker in attempt ${this.attempt - 1}`);
+    const run = (): unknown => around(this.#app.runHooks, this, () => definition.handler.apply(this, this.args));
     let result: unknown;
     try {
-      result = await around(this.#app.runHooks, this, () => definition.handler.apply(this, this.args));
+      result = await (this.timeLimit < Infinity ? owning(this, run) : run()); // Owning slows down every promise.
     } finally {
       this.#hasEnded = true;
     }
-    const commands = this.#chaining.length > 0 ? await Promise.all(this.#chaining) : undefined;
+    const commands = this.#chaining.length > 0 ? await Promise.all(this.#chaining.map(this.#commandOf)) : undefined;
     const { resultTtl } = this.#settings;
     if (resultTtl === 0) return { commands, options: [] };
     try {
       // A schedule asks for no outcome, and a producer may not know the task's own resultTtl.
-      const options = typedResult('json', outcomeAsJson('result', result));
+      const options = typedResult('json', outcomeAsJson(this.#group.cluster.json, 'result', result));
       options.push('OUTCOME', String(resultTtl));
       return { commands, options };
     } catch (error) {
@@ -108,35 +130,62 @@ export class Run implements RunningJob, Policy {
     }
   }
 
-  async reject(error: unknown, reason: string, isFinal: boolean): Promise<void> {
-    this.#hasEnded = true;
-    const { receipt, publishedAt } = this.#delivery;
-    if (!this.#definition && !this.#defect) {
-      // Another worker or a later deployment may have the task, so the job waits without using up an attempt.
-      const delay = Math.min(Math.max(Date.now() - publishedAt, DEPLOYMENT_PAUSE_MIN), DEPLOYMENT_PAUSE_MAX);
-      return this.#group.reject(receipt, ['SILENT', 'DELAY', delay], reason);
-    }
-    const delay = isFinal ? undefined : this.#retryDelay(error);
-    const mode = delay === undefined ? ['FATAL'] : ['FAIL', 'DELAY', delay];
-    await this.#group.reject(receipt, mode, withType(error, reason));
+  onOverdue(): void {
+    killSubprocesses(this);
   }
+
+  async judge(error: unknown, given: string, finality: Finality): Promise<[Command, string]> {
+    this.#hasEnded = true;
+    if (!this.#definition && !(this.#defect instanceof DeadLetter)) {
+      // Another worker or a later deployment may have the task, so the job waits without using up an attempt.
+      const age = Date.now() - this.#delivery.publishedAt;
+      const { message } = error as Error;
+      this.#log(`waits for another worker: ${message}`);
+      return [['SILENT', 'DELAY', Math.min(Math.max(age, DEPLOYMENT_PAUSE_MIN), DEPLOYMENT_PAUSE_MAX)], message];
+    }
+    const reason = withType(error, given);
+    const failed = (fate: string): void =>
+      this.#log(`failed in attempt ${this.attempt}, ${fate}: ${reason}`);
+    const delay = finality === 'final' ? undefined : this.#retryDelay(error);
+    if (finality === 'stale' || delay !== undefined) {
+      failed(finality === 'stale' ? 'after it was cancelled or taken back' : `and is retried in ${delay} ms`);
+      return [['FAIL', 'DELAY', delay ?? 0], reason];
+    }
+    failed('which is final');
+    for (const hook of this.attempt > this.maxDeliveries + HOOK_ATTEMPTS ? [] : this.#app.failureHooks) {
+      const late = (): Error => new Error(`it has not ended within ${HOOK_TIME} ms`);
+      await withTimeout(HOOK_TIME, undefined, late, async () => await hook(this, error))
+        .catch((failure: unknown) => this.#log(`has an onFailure hook that failed: ${formatFailure(failure)}`));
+    }
+    return [['FATAL'], reason];
+  }
+
+  #log(text: string): void {
+    this.#group.cluster.warn(`the job ${this.id} of the task '${this.task}' ${text}`);
+  }
+
+  readonly #commandOf = async (job: Promise<Outgoing>): Promise<Argument[]> => {
+    const { call, payload, options } = await job;
+    await this.#app.queue(call.queue); // The transaction would create the topic with the server's defaults.
+    return publishCommand(call.queue, payload, options).map(encode);
+  };
 
   /** Returns the pause before the next attempt, or undefined if the job has failed for good. */
   #retryDelay(error: unknown): number | undefined {
     const { retries, backoff, backoffMax, retryOn } = this.#settings;
     if (error instanceof DeadLetter || this.attempt > retries) return undefined;
+    if (this.attempt >= this.#group.knownMaxDeliveries) return undefined;
     if (error instanceof Retry) return error.delay;
     try {
       if (retryOn && !retryOn(error)) return undefined;
     } catch (failure) {
-      this.#group.cluster.warn(`the job ${this.id} is retried, because retryOn has failed: ${describe(failure)}`);
+      this.#log(`is retried, because retryOn has failed: ${describe(failure)}`);
     }
     return Math.min(backoff * 2 ** Math.min(this.attempt - 1, 64), Math.max(backoff, backoffMax));
   }
 
   /** Never rejects, because a task need not await its reports. */
   async #sendProgress(): Promise<void> {
-    if (this.#settings.resultTtl === 0) return;
     const group = this.#group;
     const { receipt, visibility } = this.#delivery;
     const command = group.command('QUEUE.EXTEND', receipt, visibility, 'PROGRESS', this.#progress);

@@ -1,13 +1,14 @@
 /** Implements Tasks.work(), which runs the worker of Queue.work() for each queue, and the queues' schedules. */
-import { type Abortable, checkArray, checkOptions, nonEmpty } from './arguments';
+import { type Abortable, checkArray, checkOptions } from './arguments';
 import type { Cluster } from './cluster';
 import { describe, hasCode, ignore, isTransient, lacksRoom } from './errors';
+import { LastDeliveries } from './last_delivery';
 import { asFields, asNumber } from './protocol';
 import type { Queue } from './queue';
 import { request } from './request';
 import { type Schedule, ScheduleStore } from './schedule';
 import type { Application } from './task';
-import { TASK_GROUP, TOPIC_OPTIONS } from './task_options';
+import { queueName, TASK_GROUP, TOPIC_OPTIONS } from './task_options';
 import { Run } from './task_run';
 import { onAbort, pause, watch } from './time';
 import { Worker } from './worker';
@@ -53,13 +54,14 @@ export class Crew {
     const { queues = allQueues, concurrency, visibility } = options;
     checkArray('queues', queues);
     if (queues.length === 0) throw new TypeError('queues must not be empty');
+    const lastDeliveries = queues.length > 1 ? new LastDeliveries(this.stopping.signal) : undefined;
     for (const topic of queues) {
-      this.workers.set(topic, new Worker(cluster, nonEmpty('a queue', topic), {
+      this.workers.set(topic, new Worker(cluster, queueName('a queue', topic), {
         policyOf: (delivery, group) => {
           this.started++;
           return new Run(app, delivery, group);
         },
-      }, { group: TASK_GROUP, concurrency, visibility, signal: this.stopping.signal }));
+      }, { group: TASK_GROUP, concurrency, visibility, signal: this.stopping.signal }, lastDeliveries));
     }
   }
 

@@ -4,10 +4,15 @@ import { Client, clusterOf, CONNECT_OPTIONS, type ConnectOptions } from './clien
 import type { Cluster } from './cluster';
 import { hasCode } from './errors';
 import { Job } from './job';
+import { Json } from './json';
 import type { Queue } from './queue';
-import { type Application, type Definition, type RunningJob, Task, type TaskCall, type TaskHook } from './task';
 import {
-  checkedOptions, DEFAULT_NAMES, DEFAULTS, type JobOptions, SCHEDULE_NAMES, TASK_GROUP, type TaskDefaults,
+  type Application, type Definition, type FailureHook, type PreparedCall, type RunningJob, Task, type TaskCall,
+  type TaskHook,
+} from './task';
+import { enqueueMany } from './task_batch';
+import {
+  checkedOptions, DEFAULT_NAMES, DEFAULTS, type JobOptions, queueName, SCHEDULE_NAMES, TASK_GROUP, type TaskDefaults,
   type TaskOptions, TOPIC_OPTIONS,
 } from './task_options';
 import { Crew, type TaskWorkOptions } from './task_worker';
@@ -15,6 +20,7 @@ import { keepAlive } from './time';
 
 type Nodes = string | readonly string[];
 type ConnectionOptions = Omit<ConnectOptions, 'signal'>;
+type JobOf<C> = C extends PreparedCall<infer R> ? Job<R> : never;
 type TaskFunction<A extends unknown[], R> = (this: RunningJob, ...args: A) => R;
 
 /** The options of connect(), and defaults for all tasks. */
@@ -28,6 +34,10 @@ interface Session {
   cluster: Cluster;
   client: Client;
   queues: Map<string, Promise<Queue>>;
+}
+
+function refuseCaptured(): never {
+  throw new TypeError('this job was captured by a test, and never enqueued: pass its call to runTask()');
 }
 
 /** Creates a topic, unless it exists or the user may only use it. */
@@ -58,8 +68,15 @@ export class Tasks {
     const defaults = Object.fromEntries(Object.entries(given).filter(([name]) => !isForConnect(name)));
     this.#app = {
       defaults: { ...DEFAULTS, ...defaults }, definitions: new Map(), schedules: new Map(), enqueueHooks: [],
-      runHooks: [], queue: (name) => this.queue(name), enqueued: (id) => new Job(id, () => this.#open().cluster, true),
+      runHooks: [], failureHooks: [], json: () => new Json(this.#connection), cluster: () => this.#open().cluster,
+      queue: (name) => this.queue(name),
+      enqueued: (id) => new Job(id, this.#app.captured ? refuseCaptured : this.#app.cluster, true),
     };
+  }
+
+  /** @internal */
+  get application(): Application {
+    return this.#app;
   }
 
   /** The client, which tasks may also use for locks and the cache. */
@@ -74,9 +91,10 @@ export class Tasks {
     return used.size > 0 ? [...used].sort() : [defaults.queue];
   }
 
-  /** Closes the client, and has the next use connect with these arguments, for example in a test. */
+  /** Closes the client, and has the next use connect with these arguments. `encode` and `decode` stay unless given. */
   connect(nodes?: Nodes, options: ConnectionOptions = {}): Promise<void> {
-    this.#connection = checkedOptions(options, ...CONNECT_OPTIONS);
+    const { encode, decode } = this.#connection;
+    this.#connection = { encode, decode, ...checkedOptions(options, ...CONNECT_OPTIONS) };
     this.#nodes = nodes;
     return this.close();
   }
@@ -99,13 +117,24 @@ export class Tasks {
     const settings = { ...defaults, ...checkedOptions(options, ...DEFAULT_NAMES, ...SCHEDULE_NAMES, 'retryOn') };
     const task = new Task<[]>(this.#app, name, settings);
     if (SCHEDULE_NAMES.some((option) => option in settings)) task.schedule(name);
-    definitions.set(name, { handler, settings });
+    definitions.set(name, { name, handler, settings });
     return task;
   }
 
   /** Returns a task that only another program defines, for example in Python. Its types are not checked. */
   remote<A extends unknown[] = unknown[], R = unknown>(name: string, options: JobOptions = {}): Task<A, R> {
     return new Task<A, R>(this.#app, nonEmpty('the name of a task', name), this.#app.defaults).options(options);
+  }
+
+  /**
+   * Stores prepared calls of any tasks in a few round trips. With `then`, they are a batch, and that call runs once all
+   * have ended in any way. After an UnknownOutcomeError some may be stored, and the call of `then` does not run early.
+   */
+  enqueueMany<C extends PreparedCall>(calls: readonly C[]): Promise<JobOf<C>[]>;
+  enqueueMany<C extends PreparedCall, L>(calls: readonly C[], options: { then: PreparedCall<L> }):
+    Promise<JobOf<C>[] & { last: Job<L> }>;
+  async enqueueMany(calls: readonly PreparedCall[], options: { then?: PreparedCall } = {}): Promise<Job[]> {
+    return enqueueMany(this.#app, calls, checkedOptions(options, 'then').then);
   }
 
   /** Returns the job with this ID, without contacting the cluster. */
@@ -116,7 +145,7 @@ export class Tasks {
   /** Creates a missing queue as tasks need it, and returns it. Its default consumer group is `tasks`. */
   async queue(name: string = this.#app.defaults.queue): Promise<Queue> {
     const { client, queues } = this.#open();
-    let queue = queues.get(nonEmpty('queue', name));
+    let queue = queues.get(queueName('queue', name));
     if (!queue) {
       queues.set(name, (queue = createTopic(client, name)));
       queue.catch(() => queues.delete(name));
@@ -124,7 +153,7 @@ export class Tasks {
     return queue;
   }
 
-  /** Adds a hook around each enqueue() and chain(). */
+  /** Adds a hook around each job that is enqueued or chained. */
   aroundEnqueue(hook: TaskHook<TaskCall>): void {
     checkFunction('hook', hook);
     this.#app.enqueueHooks.push(hook);
@@ -136,6 +165,12 @@ export class Tasks {
     this.#app.runHooks.push(hook);
   }
 
+  /** Adds a hook that a worker calls at least once for each final failure, even a crash. Its errors are logged. */
+  onFailure(hook: FailureHook): void {
+    checkFunction('hook', hook);
+    this.#app.failureHooks.push(hook);
+  }
+
   /** Runs jobs and schedules in this process, with a Queue.work() for each queue, and stops as that does. */
   async work(options: TaskWorkOptions = {}): Promise<void> {
     await keepAlive(new Crew(this.#app, this.#open().cluster, this.queues, options).run());
@@ -143,7 +178,7 @@ export class Tasks {
 
   #open(): Session {
     if (this.#session) return this.#session;
-    const cluster = clusterOf(process.env, this.#nodes ?? process.env.SYNAXIS_NODES ?? '', this.#connection, true);
+    const cluster = clusterOf(this.#nodes, this.#connection, true);
     return (this.#session = { cluster, client: new Client(cluster), queues: new Map() });
   }
 }

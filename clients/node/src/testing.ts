@@ -1,11 +1,13 @@
-/** Starts a throwaway server for an application's tests. This module is `synaxis/testing`. */
+/** Helps an application's tests: it starts a server, or runs tasks without one. This module is `synaxis/testing`. */
 import { fork } from 'node:child_process';
 import { basename, join, resolve } from 'node:path';
 
 import { type Abortable, checkOptions, nonEmpty } from './arguments';
-import { type Client, type ConnectOptions, connectWith } from './client';
+import { type Client, connect, type ConnectOptions, testServers } from './client';
 import { StoppedError } from './errors';
 import type { Listening, StartReply, StartRequest } from './testing_supervisor';
+
+export { captured, runTask, type Situation, type TaskRun } from './testing_tasks';
 
 export interface ServerOptions extends Abortable {
   /** The default is $SYNAXIS_BINARY, or else the program `synaxis` on the PATH. */
@@ -16,13 +18,12 @@ export interface ServerOptions extends Abortable {
 
 /** One node on free loopback ports, with a temporary data directory. It does not keep the process alive. */
 export class Server {
-  /** The address for connect() or a Redis driver. */
+  /** The address for a Redis driver, or for connect(), which then ignores the environment's login and TLS settings. */
   readonly url: string;
   readonly port: number;
   /** The address of the HTTP API and the console. */
   readonly httpUrl: string;
   readonly httpPort: number;
-  readonly #password: string | undefined;
   readonly #stop: () => Promise<void>;
   readonly #clients: Promise<Client>[] = [];
   #closed = false;
@@ -33,20 +34,21 @@ export class Server {
     this.port = port;
     this.httpUrl = `http://${host}:${httpPort}`;
     this.httpPort = httpPort;
-    this.#password = password;
+    testServers.set(this.url, { SYNAXIS_PASSWORD: password });
     this.#stop = stop;
   }
 
-  /** Returns a client that is closed with the server. It ignores credentials and TLS settings in the environment. */
+  /** Returns a client that is closed with the server. */
   async connect(options: ConnectOptions = {}): Promise<Client> {
     if (this.#closed) throw new StoppedError('the server is closed');
-    const client = connectWith({ SYNAXIS_PASSWORD: this.#password }, this.url, options);
+    const client = connect(this.url, options);
     this.#clients.push(client);
     return client;
   }
 
   /** Ends the server and deletes its data. That also happens when this process exits or is killed. */
   async close(): Promise<void> {
+    if (!this.#closed) testServers.delete(this.url);
     this.#closed = true;
     await Promise.allSettled(this.#clients.splice(0).map(async (client) => (await client).close()));
     await this.#stop();

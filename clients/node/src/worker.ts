@@ -5,6 +5,8 @@
  * worker is idle. A handler's place is free again once its acknowledgement has been sent. If possible, the request
  * for the next messages follows in the same write, so that the server commits both with one flush.
  */
+import { AsyncResource } from 'node:async_hooks';
+
 import { type Abortable, checkOptions, duration, integer, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
 import { Delivery, type Terms } from './delivery';
@@ -67,6 +69,8 @@ export class Worker<T> {
   private readonly timeLimit: number;
   private readonly stopping = new AbortController();
   private readonly running = new Set<Delivery<T>>();
+  /** Each handler starts with a copy of this context, so that AsyncLocalStorage carries nothing over from another. */
+  private readonly context = new AsyncResource('synaxis.worker');
   private unreported = 0;
   private abandoned = 0;
   private joinAt = now() + JOIN_INTERVAL;
@@ -78,6 +82,8 @@ export class Worker<T> {
   constructor(
     private readonly cluster: Cluster, topic: string, handler: Handler<T> | Policies,
     private readonly options: WorkOptions,
+    /** This is given if the workers of other queues would crash together with this one. */
+    shared?: LastDeliveries<T>,
   ) {
     this.handler = typeof handler === 'function' ? handler : followPolicy;
     this.policyOf = typeof handler === 'function' ? undefined : handler.policyOf;
@@ -87,9 +93,10 @@ export class Worker<T> {
     this.group = new Group(cluster, topic, nonEmpty('group', group), () => this.wake());
     this.membership = new Membership(this.group);
     this.extender = new Extender(this.group, this.report);
-    this.lastDeliveries = new LastDeliveries(this.group, this.stopping.signal);
+    this.lastDeliveries = shared ?? new LastDeliveries(this.stopping.signal);
+    this.lastDeliveries.onResume.push(() => this.wake());
     this.concurrency = integer('concurrency', concurrency, 1, CONCURRENCY_MAX);
-    this.isolates = isolate && concurrency > 1;
+    this.isolates = isolate && (concurrency > 1 || shared !== undefined);
     this.visibility = visibility === undefined ? undefined : duration('visibility', visibility, 100, DAY);
     this.timeLimit = timeLimit === Infinity ? timeLimit : duration('timeLimit', timeLimit, 1);
   }
@@ -177,7 +184,7 @@ export class Worker<T> {
     try {
       for (const message of messages) batch.push(new Delivery<T>(message, terms));
     } finally { // The deliveries before a malformed one are already being extended.
-      for (const delivery of this.isolates ? await lastDeliveries.admit(batch) : batch) {
+      for (const delivery of this.isolates ? await lastDeliveries.admit(group, batch) : batch) {
         this.start(delivery, consumer);
       }
     }
@@ -216,10 +223,12 @@ export class Worker<T> {
   }
 
   private async process(delivery: Delivery<T>, onAckSent: () => void): Promise<void> {
-    await this.lastDeliveries.waitUntilAlone(delivery);
+    await this.lastDeliveries.waitUntilAlone(this.group, delivery);
     await turnToStart();
     const mayStart = !this.stopping.signal.aborted && !delivery.lost;
-    await (mayStart ? delivery.process(this.handler, onAckSent) : delivery.handBack());
+    if (!mayStart) return delivery.handBack();
+    const scope = this.context.runInAsyncScope(() => new AsyncResource('synaxis.job'));
+    await scope.runInAsyncScope(() => delivery.process(this.handler, onAckSent));
   }
 
   /** Handlers that block after an `await` can follow each other within one turn, in which our timers do not run. */

@@ -97,7 +97,7 @@ def node_breaks(old, new):
             narrow, wide = (old[place], now) if now['is_input'] else (now, old[place])
             if not set(narrow['types']) <= with_subtypes(wide['types']):
                 breaks.append(f"{place} has changed from {old[place]['types']} to {now['types']}")
-        elif now['is_input'] and outer in old and name.isalnum() and 'undefined' not in now['types']:
+        elif now['is_input'] and outer in old and not new[outer].get('is_sealed') and name.isalnum() and 'undefined' not in now['types']:
             breaks.append(f'{place} is new and required')
     return breaks
 

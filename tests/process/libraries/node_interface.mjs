@@ -42,6 +42,8 @@ function describe(places, place, type, isInput, outer) {
     types.push(isStructure(option) ? 'object' : name);
     if (outer.includes(option)) continue;
     if (isStructure(option)) {
+      // No application can implement a class with private fields, so a new member of one breaks none.
+      if (option.getProperties().some((each) => each.name.startsWith('#'))) places[place].is_sealed = true;
       describeMembers(places, place, option, isInput, [...outer, option]);
     } else if (isGeneric && !name.match(/^(Buffer|Uint8Array)$/)) {
       describe(places, `${place}/<${name}>`, checker.getTypeArguments(option)[0], isInput, [...outer, option]);

@@ -3,6 +3,7 @@ import contextlib
 import json
 import os
 import pathlib
+import select
 import signal
 import subprocess
 import tempfile
@@ -31,6 +32,7 @@ const hold = app.task('hold', async function () {
 """
 TYPED = """
 import { type Job, Tasks } from 'synaxis';
+import { runTask } from 'synaxis/testing';
 
 const app = new Tasks();
 const resize = app.task('resize', { retries: 5 }, async (url: string, size?: { width: number }) => ({ url, size, at: new Date().toJSON() }));
@@ -50,6 +52,14 @@ export async function use(): Promise<string> {
   // @ts-expect-error
   await resize.enqueue();
   // @ts-expect-error
+  resize.prepare(1);
+  // @ts-expect-error
+  await runTask(resize, 1);
+  const count = app.task('count', function () { return this.batch?.failed ?? 0; });
+  const jobs = await app.enqueueMany([resize.prepare('a')], { then: count.prepare() });
+  const typed: [string, number, string] = [(await jobs[0].result()).url, await jobs.last.result(), (await runTask(resize, 'a')).result.url];
+  await app.enqueueMany([resize.prepare('a'), count.prepare()]);
+  // @ts-expect-error
   await resize.options({ delay: 1 }).enqueue('a', { height: 1 });
   // @ts-expect-error
   resize.options({ every: 100 }).schedule('logo', 1);
@@ -64,18 +74,37 @@ export async function use(): Promise<string> {
 """
 TRACED = """
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
+import * as api from '@opentelemetry/api';
 import { DeadLetter, Tasks } from 'synaxis';
 
 const onEnd = (span) => console.log(JSON.stringify([span.name, span.spanContext(), span.parentSpanContext ?? null, span.status.code]));
 new NodeTracerProvider({ spanProcessors: [{ onStart() {}, onEnd }] }).register();
 const app = new Tasks({ logger: { warn() {} } });
-const mail = app.task('mail', () => Promise.reject(new DeadLetter()));
+const mail = app.task('mail', () => api.propagation.getActiveBaggage()?.getEntry('tenant').value === 'acme' && Promise.reject(new DeadLetter()));
 const charge = app.task('charge', async function () {
   await this.progress(1);
   this.chain(mail);
 });
 HOOKS
-await (process.argv[2] ? charge.enqueue() : app.work({ untilEmpty: true }));
+const tenant = api.propagation.setBaggage(api.context.active(), api.propagation.createBaggage({ tenant: { value: 'acme' } }));
+await (process.argv[2] ? api.context.with(tenant, () => charge.enqueue()) : app.work({ untilEmpty: true }));
+"""
+# This is what TypeScript makes of `export default`. The interval stands for a pool of connections.
+PARENT = """
+Object.defineProperty(exports, '__esModule', { value: true });
+const app = exports.default = new (require('synaxis').Tasks)({ retries: 0 });
+const sleepIn = (script) => new Promise(() => require('child_process').spawn('sh', ['-c', script], { stdio: 'inherit' }));
+app.task('convert', (fifo) => sleepIn(`sleep 3600 >${fifo} & wait`));
+app.task('report', () => console.log('.'.repeat(1 << 20)));
+app.task('echo', async function () {
+  process.kill(process.pid, 'SIGTERM');
+  await require('events').once(process, 'SIGTERM');
+  process.kill(process.pid, 'SIGTERM');
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+  await require('events').once(process, 'SIGTERM');
+});
+if (process.env.POOL) setInterval(() => {}, 1000);
+process.once('beforeExit', async () => console.log(await require('timers/promises').setTimeout(20, 'flushed')));
 """
 # Each side enqueues for the other, runs the other's jobs, and reads the outcomes that the other has stored.
 NODE_SIDE = """
@@ -120,6 +149,49 @@ finally:
 assert (good.result(), good.status().progress, good.status().task) == ('  Zürich', 'padding', 'pad')
 status = bad.wait()
 assert (status.state, status.attempts, str(status.error)) == ('failed', 2, 'RangeError: too wide') and status.finished_at, status
+"""
+# Python enqueues first. Node.js then adds to that, and runs its own queue, whose jobs Python's last step waits for.
+NODE_BATCH = """
+import assert from 'node:assert/strict';
+import { Tasks } from 'synaxis';
+
+const app = new Tasks({
+  queue: 'node', logger: { warn() {} },
+  encode: (date) => date.toJSON && { $date: date.toJSON().slice(0, 10) }, decode: (object) => (object.$date ? new Date(object.$date) : object),
+});
+const next = app.task('calendar.next', (day) => new Date(day.getTime() + 86_400_000));
+const count = app.task('count', function () { return this.batch; });
+assert.equal((await count.options({ unique: 'ü' }).enqueue()).id, 'node:0:0');
+await assert.rejects(app.job('python:0:0').result(), { code: 'BADRESULT', reason: /result\\[0\\] is an integer beyond/ });
+const big = app.remote('big', { queue: 'python' });
+await app.enqueueMany([next.prepare(new Date(0))], { then: app.remote('summary', { queue: 'python' }).prepare(new Date(0)) });
+assert.throws(() => big.prepare(2 ** 63), RangeError);
+await app.work({ untilEmpty: true });
+"""
+PYTHON_BATCH = """
+import datetime, subprocess, synaxis
+
+app = synaxis.Tasks(queue='python', encode=lambda day: {'$date': day.isoformat()},
+                    decode=lambda found: datetime.date.fromisoformat(found['$date']) if '$date' in found else found)
+
+@app.task
+def big():
+    return [2**53 + 1]
+
+@app.task
+def summary(day):
+    return [day.year, synaxis.current_job().batch.size]
+
+count, following = app.remote('count', queue='node'), app.remote('next', queue='node')
+count.options(unique='ü').enqueue()
+big.enqueue()
+app.work(until_empty=True)
+jobs = app.enqueue_many([following.prepare(datetime.date(2024, 2, 28)), following.prepare(2**53 + 1)], then=count.prepare())
+subprocess.run(['node', 'side.mjs'], check=True)
+app.work(until_empty=True)
+assert (jobs[0].result(), jobs.last.result()) == (datetime.date(2024, 2, 29), {'size': 2, 'failed': 1})
+assert 'args[0] is an integer beyond' in str(jobs[1].status().error)
+assert app.job('python:0:1').result() == [1970, 1]
 """
 
 
@@ -197,6 +269,30 @@ def test_a_worker_checks_its_topic_when_it_starts():
     run_cases('start')
 
 
+def test_a_name_finds_one_task_and_values_arrive_equal_in_a_clean_context():
+    run_cases('names', 'values', 'contexts')
+
+
+def test_every_failure_is_logged_and_a_final_one_reaches_the_hook():
+    run_cases('finalFailures')
+
+
+def test_a_job_that_may_crash_runs_without_the_jobs_of_other_queues():
+    run_cases('neighbours')
+
+
+def test_unique_jobs_and_batches():
+    run_cases('unique', 'batches')
+
+
+def test_many_jobs_take_few_round_trips_and_are_stored_once():
+    run_cases('many')
+
+
+def test_a_long_job_resumes_and_tasks_can_be_tested_without_a_server():
+    run_cases('resuming', 'withoutServer')
+
+
 def test_chained_jobs_commit_only_with_the_acknowledgement():
     run_cases('chains')
 
@@ -272,6 +368,33 @@ def test_the_command_serves_several_queues_and_stops_gracefully():
         assert '--concurrency' in run(*worker_command('shop.cjs', '--concurrency', 'many'), cwd=folder, status=2)
 
 
+def enqueue(folder, env, call):
+    run('node', '-e', f"require('./parent.cjs').default.{call}", env=env, cwd=folder)
+
+
+def test_the_command_takes_an_echo_for_one_stop_and_flushes():
+    with tasks_node() as node, project({'parent.cjs': PARENT}) as folder:
+        env = {'SYNAXIS_NODES': f'127.0.0.1:{node.resp}'}
+        enqueue(folder, env, "remote('report').enqueue().then(() => require('./parent.cjs').default.remote('echo').enqueue())")
+        output = run(*worker_command('parent.cjs'), env={**env, 'POOL': '1'}, cwd=folder)
+        assert '.' * (1 << 20) + '\nflushed\n' in output and 'unfinished' not in output
+        assert '--queues' in run(*worker_command('parent.cjs:default', '--queues', 'a,,b'), cwd=folder, status=2)
+
+
+def test_a_jobs_subprocesses_end_at_its_time_limit_and_with_the_grace_period():
+    with tasks_node() as node, project({'parent.cjs': PARENT}) as folder:
+        env = {'SYNAXIS_NODES': f'127.0.0.1:{node.resp}'}
+        os.mkfifo(f'{folder}/fifo')
+        with worker(folder, env, 'parent.cjs:default', '--grace', '0') as process:
+            for limit in (1000 * SLOW, 'Infinity'):
+                enqueue(folder, env, f"remote('convert', {{ timeLimit: {limit} }}).enqueue('fifo')")
+                with open(f'{folder}/fifo', 'rb') as fifo:  # Only the job's grandchild has the other end.
+                    if limit == 'Infinity':
+                        process.terminate()
+                    assert select.select([fifo], [], [], 30 * SLOW)[0], 'the subprocess is still running'
+            assert process.wait(60 * SLOW) == 1
+
+
 def test_the_manuals_hooks_let_a_trace_span_producer_and_worker():
     program = TRACED.replace('HOOKS', manual('docs/tasks.md', '@opentelemetry/api'))
     with tasks_node() as node, project({'traced.mjs': program}) as folder:
@@ -285,7 +408,15 @@ def test_the_manuals_hooks_let_a_trace_span_producer_and_worker():
         'send charge': (None, 0), 'process charge': ('send charge', 0), 'send mail': ('process charge', 0), 'process mail': ('send mail', 2)}
 
 
-def test_python_and_node_run_each_others_tasks_and_read_their_outcomes():
-    with tasks_node() as node, project({'side.mjs': NODE_SIDE, 'side.py': PYTHON_SIDE}) as folder:
+def run_both_sides(node_side, python_side):
+    with tasks_node() as node, project({'side.mjs': node_side, 'side.py': python_side}) as folder:
         env = {'SYNAXIS_NODES': f'127.0.0.1:{node.resp}', 'PYTHONPATH': f'{ROOT}/clients/python', 'PYTHONDONTWRITEBYTECODE': '1'}
         run(PYTHON, 'side.py', env=env, cwd=folder)
+
+
+def test_python_and_node_run_each_others_tasks_and_read_their_outcomes():
+    run_both_sides(NODE_SIDE, PYTHON_SIDE)
+
+
+def test_python_and_node_share_names_values_unique_jobs_and_batches():
+    run_both_sides(NODE_BATCH, PYTHON_BATCH)

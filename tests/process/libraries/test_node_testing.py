@@ -42,6 +42,7 @@ def test_servers_are_separate_and_ignore_the_environment():
     await client.queue('mail').create({ partitions: 1 });
     await client.queue('mail').limit({ concurrency: 1 }); // This needs the newest cluster version.
     await client.cache.set('key', 'value');
+    await new (await import('synaxis')).Tasks({ nodes: first.url }).remote('receipt').enqueue();
     assert.equal(await (await second.connect()).cache.get('key'), null);
     assert.equal((await fetch(`${first.httpUrl}/readyz`)).status, 200);
     await assert.rejects(startServer({ settings: { NODE_PORT: first.httpPort } }), /in use/);

@@ -422,18 +422,11 @@ const cases = {
     const emptied = [
       new Map([[1, 2]]), new Set([1]), new Response('body'), new Hidden(), /pattern/, new Blob([Buffer.alloc(2 << 20)]),
       { file: new ArrayBuffer(1) }, [new Blob(['a'])], { unawaited: Promise.resolve(1) },
+      new (class Empty {})(), new Date(0), new URL('http://localhost/'), { file: Buffer.from('a') }, [new Error('no')], [2 ** 53], NaN,
     ];
     assert.deepEqual((await resultsOf('emptied', emptied)).map(({ code }) => code), emptied.map(() => 'BADRESULT'));
-    const carried = [
-      {}, Object.create(null), new (class Empty {})(), new Date(0), new URL('http://localhost/'), Object(7),
-      { file: Buffer.from('a'), numbers: new Float32Array([0.5]), none: [] }, Object.assign(new Map(), { toJSON: () => 1 }),
-      { errors: new Map(), seen: new Set() },
-    ];
+    const carried = [{}, Object.create(null), { none: [], absent: undefined }, [2 ** 53 - 1, 1e300, '12345678901234567890']];
     assert.deepEqual(await resultsOf('carried', carried), JSON.parse(JSON.stringify(carried)));
-    const settled = await Promise.allSettled([Promise.reject(Object.assign(new TypeError('no'), { code: 7 }))]);
-    assert.deepEqual(await resultsOf('settled', [settled]),
-      [[{ status: 'rejected', reason: { code: 7, name: 'TypeError', message: 'no' } }]]);
-    assert.deepEqual((await resultsOf('aborted', [[AbortSignal.abort().reason]]))[0][0].name, 'AbortError');
   },
 
   async causes() {

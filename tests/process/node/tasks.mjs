@@ -4,12 +4,14 @@
  * Usage: tasks.mjs PACKAGE ADDRESS CASE
  */
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const [folder, nodes, chosen] = process.argv.slice(2);
 const { DeadLetter, JobTimeoutError, Postpone, Retry, Tasks } = createRequire(import.meta.url)(folder);
+const { captured, runTask } = createRequire(import.meta.url)(`${folder}/dist/testing.js`);
 
 const LONG = 3_600_000;
 const warnings = [];
@@ -44,7 +46,211 @@ async function whileWorking(action, options) {
   await Promise.all([app.work({ visibility: LONG, ...options, signal: stop.signal }), action().finally(() => stop.abort())]);
 }
 
+const DATES = {
+  encode: (value) => (value instanceof Date ? { $date: value.toJSON() } : undefined),
+  decode: (object) => ('$date' in object ? new Date(object.$date) : object),
+};
+const publishJob = async (task, payload) => app.job(await (await app.queue()).publish(payload, { headers: { task } }));
+
 const cases = {
+  async names() {
+    for (const name of ['shop.mail', 'billing.cleanup', 'photos.cleanup', 'shop.exact', 'exact']) app.task(name, function () { return this.task; });
+    assert.deepEqual(await Promise.all(['mail', 'exact'].map(async (name) => (await runTask(app.remote(name))).result)), ['shop.mail', 'exact']);
+    const found = await app.remote('mail').enqueue();
+    const waiting = [await app.remote('cleanup').enqueue(), await app.remote('other.mail').enqueue(), await publishJob('other', '{"args":[9007199254740993]}')];
+    await whileWorking(async () => {
+      assert.equal(await found.result(), 'shop.mail');
+      for (const job of waiting) await until(async () => (await job.status()).error);
+    });
+    for (const job of waiting) assert.match(await summary(job), /^(delayed|ready|retrying) 0$/);
+    assert.match((await waiting[0].status()).error.message, /fits several tasks of this worker: billing.cleanup, photos.cleanup/);
+    assert.match(warnings[1], /task 'other.mail' waits for another worker: this worker has no task named/);
+  },
+
+  async values() {
+    const echo = app.task('echo', async function (value) {
+      await this.progress(value);
+      return value;
+    });
+    await assert.rejects(echo.enqueue({ id: 2 ** 53 }), /args\[0\]\.id is an integer beyond/);
+    const rounded = await publishJob('echo', '{"args":[],"kwargs":{"id":-9007199254740993}}');
+    const exact = await publishJob('echo', String.raw`{"args":[["\"9007199254740993", 9007199254740991, 0.30000000000000004, 1e300]]}`);
+    await drain();
+    await assert.rejects(rounded.result(), { code: 'DEAD', reason: /args\[0\]\.id is an integer beyond/ });
+    assert.deepEqual(await exact.result(), ['"9007199254740993', 2 ** 53 - 1, 0.30000000000000004, 1e300]);
+    const dated = { at: [new Date(7)] };
+    await assert.rejects(app.client.queue('plain').publish({ json: dated }), /json\.at\[0\] is of type Date/);
+    await assert.rejects(app.client.queue('plain').publishBatch([{ json: NaN }]), /json is NaN/);
+    await assert.rejects(app.client.command(['QUEUE.PUBLISH', 'plain', { json: new Set() }]), /json is of type Set/);
+    await app.connect(nodes, DATES);
+    await app.connect(nodes, { logger: { warn() {} } });
+    await assert.rejects(echo.enqueue(new Map()), /args\[0\] is of type Map/);
+    const job = await echo.enqueue(dated);
+    await drain();
+    assert.deepEqual([await job.result(), (await job.status()).progress], [dated, dated]);
+    const [plain, stop] = [app.client.queue('plain'), new AbortController()];
+    await plain.create({ maxDeliveries: 1 });
+    const working = plain.work((message) => message.json(), { signal: stop.signal });
+    assert.deepEqual(await plain.call({ json: dated }), dated);
+    await assert.rejects(plain.call('[9007199254740993]'), { reason: /json\[0\] is an integer beyond/ });
+    stop.abort();
+    await working;
+  },
+
+  async contexts() {
+    const tenant = new AsyncLocalStorage();
+    const task = app.task('any', async (name, isLate) => {
+      if (isLate) await sleep(1);
+      if (name) tenant.enterWith(name);
+      return tenant.getStore();
+    });
+    const jobs = await app.enqueueMany([['a', true], [], ['b'], [], [null, true], []].map((args) => task.prepare(...args)));
+    await drain();
+    assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), ['a', null, 'b', null, null, null]);
+  },
+
+  async finalFailures() {
+    const seen = [];
+    app.onFailure(fail(new Error('the hook is broken')));
+    app.onFailure(async (job, error) => seen.push(`${job.task} ${job.attempt} ${error.name} ${(await app.job(job.id).status()).state}`));
+    const jobs = [
+      await app.task('broken', { retries: 1 }, fail(new RangeError('a\nsynaxis: b\x1b[2J'))).enqueue(),
+      await app.task('hung', { retries: 0, timeLimit: 10 }, never).enqueue(),
+      await publishJob('hung', 'not JSON'),
+    ];
+    await app.task('again', function () { if (this.attempt === 1) throw new Retry(1); }).enqueue();
+    await drain();
+    assert.deepEqual(seen.sort(), ['broken 2 RangeError running', 'hung 1 DeadLetter running', 'hung 1 TimeoutError running']);
+    assert.deepEqual(await Promise.all(jobs.map(summary)), ['failed 2', 'failed 1', 'failed 1']);
+    const lines = warnings.map((text) => text.split('\n')[0].replace(/^synaxis: the job \S+ of the task /, ''));
+    for (const line of [
+      String.raw`'broken' failed in attempt 1, and is retried in 0 ms: RangeError: a\nsynaxis: b\u001b[2J`,
+      String.raw`'broken' failed in attempt 2, which is final: RangeError: a\nsynaxis: b\u001b[2J`,
+      "'again' failed in attempt 1, and is retried in 1 ms: Retry: the handler asked to retry",
+      "'hung' has an onFailure hook that failed: Error: the hook is broken",
+    ]) assert.ok(lines.includes(line), `${line} is not in ${lines.join('\n')}`);
+  },
+
+  async neighbours() {
+    const [gate, events] = [new EventTarget(), []];
+    const suspect = await app.task('suspect', async () => {
+      events.push('suspect begins');
+      await once(gate, 'open');
+      events.push('suspect ends');
+    }).enqueue();
+    for (let i = 0; i < 4; i++) {
+      await app.client.command(['QUEUE.CONSUME', chosen, 'GROUP', 'tasks', 'CONSUMER', 'lost', 'SHARED', 'BLOCK', 60_000, 'VISIBILITY', 10]);
+      await until(async () => (await suspect.status()).state !== 'running');
+      await suspect.promote();
+    }
+    const healthy = app.task('healthy', { queue: 'neighbour' }, () => events.push('healthy'));
+    const queue = await app.queue();
+    await queue.pause();
+    await whileWorking(async () => {
+      await (await healthy.enqueue()).wait(); // The other queue's worker now has a request waiting.
+      await queue.resume();
+      await until(() => events.length > 1);
+      const sent = recordCommands();
+      const job = await healthy.enqueue();
+      await until(() => sent.includes('QUEUE.NACK') || events.length > 2);
+      gate.dispatchEvent(new Event('open'));
+      assert.equal((await job.wait()).attempts, 1);
+    });
+    assert.deepEqual(events, ['healthy', 'suspect begins', 'suspect ends', 'healthy']);
+    assert.match(warnings[0], /'suspect' lost its worker in attempt 4/);
+  },
+
+  async unique() {
+    const [index, other] = ['index', 'other'].map((name) => app.task(name, () => {}).options({ unique: '7', delay: LONG }));
+    const { id } = await index.enqueue();
+    await app.task('edit', function () { this.chain(index); }).enqueue();
+    await drain();
+    const ids = [await index.enqueue(), ...await app.enqueueMany([index.prepare(), other.prepare()])].map((job) => job.id);
+    assert.deepEqual(ids, [id, id, `${chosen}:0:2`]);
+    await assert.rejects(index.options({ nx: true }).enqueue(), { code: 'DUPLICATE' });
+  },
+
+  async batches() {
+    const item = app.task('item', { retries: 0, queue: 'items' }, function (n) { return n % 100 ? this.batch : fail(new Error())(); });
+    const report = app.task('report', function () { return this.batch; });
+    const batchOf = (size) => app.enqueueMany(Array.from({ length: size }, (_, n) => item.prepare(n)), { then: report.prepare() });
+    const batches = [await batchOf(0), await batchOf(3), await batchOf(1001)];
+    await drain({ concurrency: 200 });
+    assert.deepEqual(await Promise.all(batches.map(({ last }) => last.result())), [{ size: 0, failed: 0 }, { size: 3, failed: 1 }, { size: 1001, failed: 11 }]);
+    assert.equal(await batches[1][1].result(), null);
+    for (const [member, last] of [[{ id: 'a' }, {}], [{ unique: 'a' }, {}], [{}, { id: 'a' }], [{}, { delay: 5 }]]) {
+      await assert.rejects(app.enqueueMany([item.options(member).prepare(1)], { then: report.options(last).prepare() }), TypeError);
+    }
+    await app.client.command(['QUEUE.CREATE', 'spread', 'SPREAD']);
+    for (const size of [1, 1001]) {
+      const calls = [...Array(size).fill(item.prepare(1)), item.options({ queue: 'spread' }).prepare(1)];
+      await assert.rejects(app.enqueueMany(calls, { then: report.prepare() }), size > 1 ? /1001 jobs .* last step is cancelled/ : /spread|group/);
+      const { waiting, ready } = await (await app.queue()).counts();
+      assert.deepEqual([waiting, ready], [0, 0]);
+    }
+  },
+
+  async many() {
+    const task = app.task('any', () => {});
+    await app.queue();
+    const { prototype } = createRequire(`${folder}/`)('ioredis').Redis;
+    const { sendCommand } = prototype;
+    let [unanswered, trips, toLose] = [0, 0, ''];
+    prototype.sendCommand = function (command) {
+      if (command.name === 'QUEUE.PUBLISH' && unanswered++ === 0) trips++;
+      if (command.name === 'QUEUE.PUBLISH') command.promise.finally(() => unanswered--).catch(() => {});
+      if (command.name === toLose) command.resolve = () => command.reject(new Error('the reply is lost'));
+      if (command.name === toLose) toLose = '';
+      return sendCommand.call(this, command);
+    };
+    toLose = 'QUEUE.PUBLISH';
+    const jobs = await app.enqueueMany(Array.from({ length: 20_000 }, (_, n) => task.prepare(n)));
+    assert.deepEqual([jobs.findIndex(({ id }, n) => id !== `${chosen}:0:${n}`), trips <= 6], [-1, true]);
+    toLose = 'exec';
+    const { last } = await app.enqueueMany([task.prepare()], { then: task.prepare() });
+    assert.deepEqual([toLose, last.id, (await (await app.queue()).counts()).ready], ['', `${chosen}:0:20000`, 20_001]);
+  },
+
+  async resuming() {
+    const stop = new AbortController();
+    const task = app.task('export', { retries: 0 }, async function () {
+      const first = await this.lastProgress() ?? 0;
+      for (let row = first; row < 5; row++) {
+        if (row === 2) stop.abort();
+        this.progress(row + 1);
+        if (this.stopping) throw new Postpone(0);
+      }
+      return first;
+    });
+    const job = await task.enqueue();
+    await app.work({ signal: stop.signal });
+    await whileWorking(async () => assert.equal(await job.result(), 3));
+    const progress = [];
+    await assert.rejects(runTask(task.prepare(), { stopping: true, progress }), Postpone);
+    assert.deepEqual(await runTask(task.prepare(), { progress }), { result: 1, progress: [1, 2, 3, 4, 5], chained: [] });
+  },
+
+  async withoutServer() {
+    const shop = new Tasks(DATES);
+    shop.aroundEnqueue((call, next) => next(call.headers.user = 'ann'));
+    shop.aroundRun((job, next) => next(job.progress(job.headers.user)));
+    const mail = shop.task('mail', function (at) { return this.batch ?? at; });
+    const charge = shop.task('charge', function (order) { this.chain(mail, order.at); });
+    const order = { at: new Date(7) };
+    const calls = await captured(shop, async () => {
+      const job = await charge.enqueue(order);
+      await assert.rejects(job.status(), /captured by a test/);
+      await shop.enqueueMany([mail.prepare(1)], { then: mail.prepare(2) });
+    });
+    assert.deepEqual(calls.map(({ task, args }) => [task, ...args]), [['charge', order], ['mail', 1], ['mail', 2]]);
+    const { result, progress, chained } = await runTask(calls[0]);
+    assert.deepEqual([result, progress, (await runTask(chained[0])).result], [null, ['ann'], order.at]);
+    assert.deepEqual((await runTask(calls[2], { batch: { size: 1, failed: 1 } })).result, { size: 1, failed: 1 });
+    await assert.rejects(runTask(charge, null), TypeError);
+    await assert.rejects(runTask(shop.task('map', () => new Map())), /result is of type Map/);
+    await assert.rejects(mail.enqueue(), /set SYNAXIS_NODES/);
+  },
+
   async outcomes() {
     const gate = new EventTarget();
     const add = app.task('add', async function (a, b = 10) {
@@ -237,7 +443,10 @@ const cases = {
       await until(async () => (await job.status()).state !== 'running');
       await app.client.command(['QUEUE.PROMOTE', chosen, 'GROUP', 'tasks', 'ID', job.id]);
     }
+    const reported = [];
+    app.onFailure(({ id }) => reported.push(id));
     await drain();
+    assert.deepEqual(reported, [job.id]);
     await assert.rejects(job.result(), { code: 'DEAD', reason: /lost its worker in the last of its 5 attempts/ });
     assert.equal((await job.status()).state, 'failed');
   },
@@ -306,6 +515,7 @@ const cases = {
       [['x'.repeat(1 << 20)], /more than 1048576 bytes/],
     ]) await assert.rejects(task.enqueue(...args), message);
     assert.throws(() => task.options({ attempts: 3 }), /unknown option 'attempts'.*retries/);
+    assert.throws(() => new Tasks({ queue: 'ü'.repeat(513) }), /at most 1024 bytes/);
     assert.throws(() => task.options({ priority: 4 }), RangeError);
     assert.throws(() => app.task('any', () => {}), /exists already/);
     assert.throws(() => app.task('both', { cron: '@daily', every: 100 }, () => {}), /either every, or cron/);
