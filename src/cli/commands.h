@@ -111,11 +111,15 @@ bool status_wants_check(int n, char *const *words);
 /* Prints the plugin's UNKNOWN line with the reason, and returns its exit code. */
 int status_check_failed(struct cli *c, const char *why);
 
-/* True when --group was given; otherwise says on c->err that it is needed. */
-bool queue_needs_group(struct cli *c);
+/* Without --group, selects the topic's consumer group if it has exactly one. Returns an exit code, which is CLI_USAGE if a group `is_needed` and none is selected. */
+int queue_find_group(struct cli *c, const char *topic, bool is_needed);
 
-/* Returns true if --group was given, and the user confirms `action`, which the question continues with that group's name. */
-bool queue_confirm_for_group(struct cli *c, const char *action);
+/* Finds the consumer group, and has the user confirm `action`, which the question continues with that group's name. Returns an exit code. */
+int queue_confirm_for_group(struct cli *c, const char *action);
+
+/* Formats a time in UTC, or returns "-" if it is not known. */
+enum { TIME_TEXT_BYTES = 32 };
+const char *queue_time_text(int64_t unix_ms, char out[TIME_TEXT_BYTES]);
 
 /* Sends `command` with the topic, --group and any --count, and shows the reply. Returns an exit code. */
 int queue_ask_group(struct cli *c, const char *command);

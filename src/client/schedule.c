@@ -44,11 +44,10 @@ static void *run_schedule(void *arg)
         uint64_t pause_ms = INTERVAL_MS;
         enum schedule_tick before = tick;
         connection_prepare(s->connection, REQUEST_IDEMPOTENT, s->scheduler.timeout_ms);
-        tick = scheduler_tick(&s->scheduler, s->name);
+        tick = scheduler_tick(&s->scheduler, s->name, INTERVAL_MS, __atomic_load_n(&running_count, __ATOMIC_RELAXED));
         const char *warning = NULL;
         if (tick == SCHEDULE_RUNNING) {
-            pause_ms =
-                scheduler_pause_ms(&s->scheduler, INTERVAL_MS, __atomic_load_n(&running_count, __ATOMIC_RELAXED));
+            pause_ms = scheduler_pause_ms(&s->scheduler);
             if (schedule_field_ms(s->scheduler.reply, "reset_ms") > 0) {
                 warning = "the cluster's clock went back; the schedule continues from the present";
             } else if (schedule_field_ms(s->scheduler.reply, "skips") > 0) {
@@ -85,8 +84,9 @@ static enum synaxis_status start(struct synaxis_schedule *s, const struct synaxi
         argv[argc++] = slice_str(o->headers[i].value);
     }
     connection_prepare(s->connection, REQUEST_IDEMPOTENT, s->scheduler.timeout_ms);
-    if (!o->skip_overlap || scheduler_can_skip(&s->scheduler)) {
-        scheduler_call_with_topics(&s->scheduler, argv, argc);
+    if ((!o->skip_overlap || scheduler_can_skip(&s->scheduler)) &&
+        scheduler_call_with_topics(&s->scheduler, argv, argc)) {
+        scheduler_keep_definition(&s->scheduler, argv, argc);
     }
     free(argv);
     enum synaxis_status status = latest_result(s);

@@ -2,10 +2,14 @@
 #include "client/scheduler.h"
 
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
+#include "utils/alloc.h"
+#include "utils/compare.h"
 #include "utils/hash.h"
 
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 extern const unsigned char schedule_lua[];
 extern const size_t schedule_lua_bytes;
@@ -44,6 +48,8 @@ void scheduler_fini(struct scheduler *s)
     buf_fini(&s->store);
     buf_fini(&s->offsets);
     buf_fini(&s->previous_id);
+    buf_fini(&s->release);
+    free(s->resume);
 }
 
 void scheduler_words(struct words *w, const struct scheduler *s, const char *operation, const char *name)
@@ -67,6 +73,24 @@ void scheduler_words_define(struct words *w, const struct scheduler *s, const ch
     words_add(w, o->tz != NULL ? o->tz : "UTC");
     words_bytes(w, o->payload != NULL ? slice_of(o->payload, o->len) : slice_str(name));
     words_number(w, o->priority);
+}
+
+void scheduler_keep_definition(struct scheduler *s, const slice_t *argv, uint32_t argc)
+{
+    enum { OPERATION = 5, NAME = 6 };
+    size_t bytes = 0;
+    for (uint32_t i = NAME + 1; i < argc; i++) {
+        bytes += argv[i].len;
+    }
+    s->resume_argc = argc + 1;
+    s->resume = memcpy(xcalloc(1, s->resume_argc * sizeof *argv + bytes), argv, (NAME + 1) * sizeof *argv);
+    s->resume[OPERATION] = SLICE_LIT("resume");
+    s->resume[NAME + 1] = argv[OPERATION];
+    uint8_t *copy = (uint8_t *)(s->resume + s->resume_argc);
+    for (uint32_t i = NAME + 1; i < argc; copy += argv[i++].len) {
+        s->resume[i + 1] = slice_of(memcpy(copy, argv[i].ptr, argv[i].len), argv[i].len);
+    }
+    buf_append_slice(&s->release, resp_first_value(s->reply).str);
 }
 
 bool scheduler_call(struct scheduler *s, const slice_t *argv, uint32_t argc)
@@ -179,37 +203,49 @@ static int64_t time_left_ms(const struct scheduler *s)
     return schedule_field_ms(s->reply, "next_ms") - schedule_field_ms(s->reply, "now_ms");
 }
 
-enum schedule_tick scheduler_tick(struct scheduler *s, const char *name)
+enum schedule_tick scheduler_tick(struct scheduler *s, const char *name, uint64_t interval_ms, uint64_t running)
 {
-    bool checks = false;
-    do {
+    for (bool checks = false;;) {
         struct words w;
         scheduler_words(&w, s, "tick", name);
         words_add(&w, s->offsets.len > 0 ? s->zone : "");
         words_number(&w, (uint64_t)s->zone_ms);
         words_bytes(&w, buf_slice(&s->offsets));
-        if ((checks && !add_previous_state(s, &w)) || !call_by_sha(s, &w)) {
-            return is_temporary(s) ? SCHEDULE_UNAVAILABLE : SCHEDULE_REFUSED;
+        if (!checks) {
+            words_add(&w, "");
+            words_add(&w, "");
+        } else if (!add_previous_state(s, &w)) {
+            break;
         }
-        if (time_left_ms(s) > 0) {
-            return SCHEDULE_RUNNING;
+        s->idle_ms = interval_ms * min_u64(1 + max_u64(s->stored, running) / SCHEDULES_PER_INTERVAL, INTERVALS_MAX);
+        words_bytes(&w, buf_slice(&s->release));
+        words_number(&w, s->idle_ms);
+        if (!call_by_sha(s, &w)) {
+            break;
         }
         slice_t status = resp_field_text(s->reply, "status");
         checks = slice_ieq(status, "check");
+        s->stored = checks ? s->stored : (uint64_t)schedule_field_ms(s->reply, "schedules");
+        if (time_left_ms(s) > 0) {
+            return SCHEDULE_RUNNING;
+        }
         if (checks) {
             buf_clear(&s->previous_id);
             buf_append_slice(&s->previous_id, resp_field_text(s->reply, "id"));
+        } else if (slice_ieq(status, "resume")) {
+            if (!scheduler_call_with_topics(s, s->resume, s->resume_argc)) {
+                break;
+            }
         } else if (!slice_ieq(status, "zone")) {
             return slice_ieq(status, "removed") ? SCHEDULE_REMOVED : SCHEDULE_REFUSED;
+        } else if (!load_zone(s)) {
+            return SCHEDULE_UNKNOWN_ZONE;
         }
-    } while (checks || load_zone(s));
-    return SCHEDULE_UNKNOWN_ZONE;
+    }
+    return is_temporary(s) ? SCHEDULE_UNAVAILABLE : SCHEDULE_REFUSED;
 }
 
-uint64_t scheduler_pause_ms(const struct scheduler *s, uint64_t interval_ms, uint64_t running)
+uint64_t scheduler_pause_ms(const struct scheduler *s)
 {
-    uint64_t stored = (uint64_t)schedule_field_ms(s->reply, "schedules"), left_ms = (uint64_t)time_left_ms(s);
-    uint64_t intervals = 1 + (stored > running ? stored : running) / SCHEDULES_PER_INTERVAL;
-    uint64_t idle_ms = interval_ms * (intervals < INTERVALS_MAX ? intervals : INTERVALS_MAX);
-    return left_ms < idle_ms ? left_ms : idle_ms;
+    return min_u64((uint64_t)time_left_ms(s), s->idle_ms);
 }

@@ -19,7 +19,12 @@ struct scheduler {
     struct buf offsets; /* those of `zone` around zone_ms; empty if they are not known */
     int64_t zone_ms;
     struct buf previous_id; /* the message whose state the script has asked for */
-    bool sends_text;        /* The user may not run EVALSHA. */
+    struct buf release;     /* the script's reply to this process's definition */
+    slice_t *resume;        /* the call that puts that definition back into force, followed by its bytes */
+    uint32_t resume_argc;
+    uint64_t stored;  /* the number of the topic's schedules */
+    uint64_t idle_ms; /* the longest pause, as the latest tick has announced it to the script */
+    bool sends_text;  /* The user may not run EVALSHA. */
     /* The result of the latest call. */
     enum call_status status;
     slice_t reply;
@@ -47,6 +52,9 @@ void scheduler_words(struct words *w, const struct scheduler *s, const char *ope
 void scheduler_words_define(struct words *w, const struct scheduler *s, const char *name,
                             const struct synaxis_schedule_options *o);
 
+/* Keeps the call `define` that has just succeeded, for scheduler_tick. It borrows the name, and copies the rest. */
+void scheduler_keep_definition(struct scheduler *s, const slice_t *argv, uint32_t argc);
+
 /* Sends a command, and returns true if it has succeeded. */
 bool scheduler_call(struct scheduler *s, const slice_t *argv, uint32_t argc);
 
@@ -59,12 +67,12 @@ bool scheduler_failed_with(const struct scheduler *s, const char *text);
 /* Returns true if the cluster and the user have QUEUE.STATE, which skip_overlap needs. */
 bool scheduler_can_skip(struct scheduler *s);
 
-/* Publishes an occurrence if one is due. */
-enum schedule_tick scheduler_tick(struct scheduler *s, const char *name);
+/* Publishes an occurrence if one is due. An idle schedule then waits for interval_ms, or for longer if there are many:
+ * either in its topic, or `running` in this process. */
+enum schedule_tick scheduler_tick(struct scheduler *s, const char *name, uint64_t interval_ms, uint64_t running);
 
-/* Returns the time until the next tick, given SCHEDULE_RUNNING. An idle schedule waits for interval_ms, or for longer
- * if there are many: either in its topic, or `running` in this process. */
-uint64_t scheduler_pause_ms(const struct scheduler *s, uint64_t interval_ms, uint64_t running);
+/* Returns the time until the next tick, given SCHEDULE_RUNNING. */
+uint64_t scheduler_pause_ms(const struct scheduler *s);
 
 /* Returns a time or duration of the script's reply, or 0 if it has none. */
 int64_t schedule_field_ms(slice_t map, const char *name);

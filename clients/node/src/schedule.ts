@@ -94,8 +94,9 @@ export class ScheduleStore {
     const { skipOverlap, signal } = options;
     // This fails if the cluster or the user lacks QUEUE.STATE.
     if (skipOverlap) await this.states([`${this.topic}:0:0`], signal);
-    await this.callWithTopics([skipOverlap ? 'define_without_overlap' : 'define', ...definition], signal);
-    return Scheduler.start(this, name);
+    const operation = skipOverlap ? 'define_without_overlap' : 'define';
+    const release = asText(await this.callWithTopics([operation, ...definition], signal));
+    return Scheduler.start(this, name, { release, resume: ['resume', name, operation, ...definition.slice(1)] });
   }
 
   /** Returns the state of each message, over all consumer groups. */

@@ -14,8 +14,15 @@ const ERROR_PAUSE = 1000;
 const BATCH_MAX = 1000;
 const ZONE_AGE_MAX = 3_600_000;
 
+/** The script's reply to a definition, and the call that puts the definition back into force. */
+interface Definition {
+  release: string;
+  resume: Command;
+}
+
 interface Entry {
   readonly name: string;
+  definition: Definition;
   /** The time of its next poll, on the cluster's clock. */
   due: number;
   zone: Command;
@@ -47,16 +54,17 @@ export class Scheduler {
   /** The cluster's time minus now(). */
   private clockOffset = 0;
   private nextCheck = 0;
+  private interval = 0;
 
   private constructor(private readonly store: ScheduleStore) {}
 
   /** Starts publishing a schedule that has been defined. */
-  static start(store: ScheduleStore, name: string): Schedule {
+  static start(store: ScheduleStore, name: string, definition: Definition): Schedule {
     const topics = schedulers.get(store.cluster) ?? new Map<string, Scheduler>();
     const existing = topics.get(store.topic);
     const scheduler = existing ?? new Scheduler(store);
     schedulers.set(store.cluster, topics.set(store.topic, scheduler));
-    const schedule = scheduler.add(name);
+    const schedule = scheduler.add(name, definition);
     if (!existing) void scheduler.run();
     return schedule;
   }
@@ -69,10 +77,12 @@ export class Scheduler {
     });
   }
 
-  private add(name: string): Schedule {
+  private add(name: string, definition: Definition): Schedule {
+    // A client runs only its latest definition.
+    for (const other of this.entries) if (other.name === name) other.definition = definition;
     let entry: Entry;
     const done = new Promise<void>((resolve, reject) => {
-      entry = { name, due: 0, zone: ['', 0, ''], previousId: '', isFailing: false, resolve, reject };
+      entry = { name, definition, due: 0, zone: ['', 0, ''], previousId: '', isFailing: false, resolve, reject };
       this.entries.add(entry);
     });
     runningCount++;
@@ -99,7 +109,8 @@ export class Scheduler {
       const entries = [...this.entries];
       if (now() >= this.nextCheck) {
         const interval = Math.max(runningCount * CHECK_INTERVAL_PER_SCHEDULE, CHECK_INTERVAL_MIN);
-        this.nextCheck = now() + Math.min(interval, CHECK_INTERVAL_MAX);
+        this.interval = Math.min(interval, CHECK_INTERVAL_MAX);
+        this.nextCheck = now() + this.interval;
         for (const entry of entries) entry.due = 0;
       }
       const time = now() + this.clockOffset;
@@ -125,16 +136,19 @@ export class Scheduler {
       const states = ids.length > 0 ? await this.store.states(ids, signal) : [];
       const stateOf = new Map(ids.map((id, i) => [id, states[i]]));
       affected = batch;
-      const ticks = batch.flatMap(({ name, zone, previousId: id }) => [name, ...zone, id, stateOf.get(id) ?? '']);
+      const ticks = batch.flatMap(({ name, zone, previousId: id, definition }) =>
+        [name, ...zone, id, stateOf.get(id) ?? '', definition.release, this.interval]);
       const replies = asList(await this.store.callWithTopics(['poll', '', ...ticks], signal));
       const received = now();
-      batch.forEach((entry, i) => {
+      for (const [i, entry] of batch.entries()) {
         try {
-          this.apply(entry, asFields(checked(replies[i])), received);
+          const reply = asFields(checked(replies[i]));
+          this.apply(entry, reply, received);
+          if (asText(reply.status) === 'resume') await this.store.callWithTopics(entry.definition.resume, signal);
         } catch (error) {
-          this.fail(entry, error, received);
+          if (!signal.aborted && !this.store.cluster.closed.aborted) this.fail(entry, error, received);
         }
-      });
+      }
     } catch (error) {
       if (signal.aborted || this.store.cluster.closed.aborted) return;
       const time = now();
@@ -146,7 +160,7 @@ export class Scheduler {
     const status = asText(reply.status);
     if (status === 'removed') return this.end(entry);
     this.clockOffset = asNumber(reply.now_ms) - received;
-    entry.due = asNumber(reply.next_ms ?? 0);
+    entry.due = Math.min(asNumber(reply.next_ms ?? 0), reply.wake_ms ? asNumber(reply.wake_ms) : Infinity);
     entry.previousId = status === 'check' ? asText(reply.id) : '';
     entry.isFailing = false;
     if (status === 'zone') entry.zone = zoneArguments(asText(reply.tz), asNumber(reply.now_ms));

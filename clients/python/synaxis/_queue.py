@@ -369,13 +369,14 @@ class BaseQueue:
         store = ScheduleStore(self._cluster, self.topic, self._topic_options)
         if skip_overlap:  # This fails if the cluster or the user lacks QUEUE.STATE.
             await store.states([f'{self.topic}:0:0'])
+        operation = 'define_without_overlap' if skip_overlap else 'define'
         try:
-            await store.call('define_without_overlap' if skip_overlap else 'define', name, *definition)
+            release = await store.call(operation, name, *definition)
         except RefusedError as error:
             if str(error).startswith('ERR invalid schedule'):
                 raise ValueError(str(error).removeprefix('ERR ')) from None
             raise
-        return Schedule(self._cluster, self.topic, name)
+        return Schedule(self._cluster, self.topic, name, (release, [operation, *definition]))
 
     async def unschedule(self, name: str) -> bool:
         """Removes a schedule, which stops it in every process, and returns whether it existed."""

@@ -1,5 +1,6 @@
 """Runs a client's schedules, with one thread or task for each topic (docs/internals/schedules.md)."""
 import logging
+import math
 from typing import Any
 
 from . import _uwsgi
@@ -18,14 +19,16 @@ CHECKS_PER_SECOND = 10
 ERROR_PAUSE = 1.0
 BATCH_MAX = 1000
 
+Definition = tuple[bytes, Command]  # These are the script's reply to a definition, and the call that made it.
+
 
 class Schedule:
     """Publishes the occurrences of one schedule in the background. Queue.schedule() returns it."""
 
-    def __init__(self, cluster: Cluster, topic: str, name: str) -> None:
+    def __init__(self, cluster: Cluster, topic: str, name: str, definition: Definition) -> None:
         self.name = name
         self._process = cluster.enter()
-        self._entry = _Entry(cluster, name)
+        self._entry = _Entry(cluster, name, definition)
         self._poller = _Poller.add(cluster, topic, self._entry)
         if _uwsgi.pauses_threads():
             log.warning('the schedule %r may be late, because %s', name, _uwsgi.ADVICE)
@@ -57,8 +60,9 @@ def stop_copies(cluster: Cluster, topic: str, name: str) -> None:
 class _Entry:
     """What a poller knows about one running schedule."""
 
-    def __init__(self, cluster: Cluster, name: str) -> None:
+    def __init__(self, cluster: Cluster, name: str, definition: Definition) -> None:
         self.name = name
+        self.definition = definition
         self.due = 0.0  # This is the time of its next poll, on the cluster's clock.
         self.zone: Command = ['', 0, '']
         self.previous_id = b''  # The script has asked for the state of this message.
@@ -80,7 +84,7 @@ class _Poller:
         self._pollers = _pollers.setdefault(self._process, {})
         self._entries: list[_Entry] = []
         self._clock_offset = 0.0  # This is the cluster's time minus now().
-        self._next_check = self._next_warning = 0.0
+        self._next_check = self._next_warning = self._interval = 0.0
 
     @classmethod
     def add(cls, cluster: Cluster, topic: str, entry: _Entry) -> '_Poller':
@@ -88,6 +92,9 @@ class _Poller:
         new = cls(cluster, topic)
         with new._mutex:
             poller = new._pollers.setdefault((cluster, topic), new)
+            for other in poller._entries:
+                if other.name == entry.name:  # A client runs only its latest definition.
+                    other.definition = entry.definition
             poller._entries = [*poller._entries, entry]
         poller.woken.set()
         if poller is new:
@@ -141,7 +148,8 @@ class _Poller:
         if now() >= self._next_check:
             with self._mutex:
                 count = sum(len(poller._entries) for poller in self._pollers.values())
-            self._next_check = now() + min(max(count / CHECKS_PER_SECOND, CHECK_INTERVAL_MIN), CHECK_INTERVAL_MAX)
+            self._interval = min(max(count / CHECKS_PER_SECOND, CHECK_INTERVAL_MIN), CHECK_INTERVAL_MAX)
+            self._next_check = now() + self._interval
             for entry in entries:
                 entry.due = 0
         time = now() + self._clock_offset
@@ -161,7 +169,8 @@ class _Poller:
                 self._fail(asking, error)
                 return
         arguments = [value for entry in batch
-                     for value in (entry.name, *entry.zone, entry.previous_id, states.get(entry, ''))]
+                     for value in (entry.name, *entry.zone, entry.previous_id, states.get(entry, ''),
+                                   entry.definition[0], round(self._interval * 1000))]
         try:
             replies = await self._store.call('poll', '', *arguments, stop=stop)
         except Exception as error:
@@ -174,6 +183,8 @@ class _Poller:
                 if isinstance(reply, Error):
                     raise reply
                 self._apply(entry, as_dict(reply), received, zones)
+                if as_dict(reply)['status'] == b'resume':
+                    await self._store.call('resume', entry.name, *entry.definition[1], stop=stop)
             except (Error, ValueError) as error:
                 self._fail([entry], error)
 
@@ -183,7 +194,7 @@ class _Poller:
             entry.stopped = True
             return
         self._clock_offset = reply['now_ms'] / 1000 - received
-        entry.due = reply.get('next_ms', 0) / 1000
+        entry.due = min(reply.get('next_ms', 0), reply.get('wake_ms') or math.inf) / 1000
         entry.previous_id = reply['id'] if status == b'check' else b''
         if status == b'zone':
             entry.zone = zones[reply['tz']] = zones.get(reply['tz']) or zone_arguments(reply['tz'], reply['now_ms'])

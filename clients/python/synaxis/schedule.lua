@@ -2,6 +2,7 @@
 -- docs/internals/schedules.md describes its arguments and replies.
 local store, topic, operation, name = KEYS[1], KEYS[2], ARGV[1], ARGV[2]
 local FORMAT, SCHEDULES_MAX, BYTES_MAX, HEADERS_MAX = 1, 1000, 256 * 1024, 62
+local RELEASES_MAX, LAST_CALL_MS = 8, 3000
 local MINUTE, HOUR, DAY = 60000, 3600000, 86400000
 local floor, max = math.floor, math.max
 local time = redis.call('TIME')
@@ -120,13 +121,14 @@ local function next_occurrence(rule, offsets, after)
   end
 end
 
--- Returns the latest occurrence that is due, by bisection. There must be one after `after`.
-local function latest_occurrence(rule, offsets, after)
-  local low, high = next_occurrence(rule, offsets, after) - 1, now
-  if next_occurrence(rule, offsets, low + 1) > now then high = low + 1 end
+-- Returns the latest occurrence after `after` and up to `limit`, by bisection, or nil if there is none.
+local function latest_occurrence(rule, offsets, after, limit)
+  local low, high = next_occurrence(rule, offsets, after) - 1, limit
+  if low >= limit then return nil end
+  if next_occurrence(rule, offsets, low + 1) > limit then high = low + 1 end
   while high - low > 1 do
     local middle = floor((low + high) / 2)
-    if next_occurrence(rule, offsets, middle) <= now then low = middle else high = middle end
+    if next_occurrence(rule, offsets, middle) <= limit then low = middle else high = middle end
   end
   return next_occurrence(rule, offsets, low)
 end
@@ -148,6 +150,51 @@ local function save()
   return redis.call('XADD', store, 'NOMKSTREAM', 'MAXLEN', 1, '*', unpack(fields))
 end
 
+-- Releases. A release is the digest of a definition, and `s.releases.order` lists them from the oldest to the newest.
+
+local function release_of(s)
+  local definition = {s.every_ms, s.cron, s.tz, s.payload, s.priority, s.headers, s.skip_overlap or false}
+  return redis.sha1hex(cjson.encode(definition)):sub(1, 12)
+end
+
+-- Returns the place of a release in the order, or 0 if it has none.
+local function rank(s, release)
+  for i, other in ipairs(s.releases.order) do
+    if other == release then return i end
+  end
+  return 0
+end
+
+-- Returns true if `release` may replace the one in force. The older it is, the longer it waits after the last call.
+local function may_take_over(s, release)
+  local distance, last_call_ms = rank(s, release_of(s)) - rank(s, release), s.releases.last_call_ms
+  return distance <= 0 or last_call_ms and now >= last_call_ms + distance * LAST_CALL_MS
+end
+
+-- Records that a process runs `release`, and will call again within `interval_ms`. Returns true if `s` has changed.
+local function attend(s, release, is_in_force, interval_ms)
+  local r = s.releases
+  if rank(s, release) == 0 then
+    table.insert(r.order, 1, release)
+  elseif is_in_force then
+    if not r.asked_ms and (#r.order == 1 or interval_ms <= (r.interval_ms or 0)) then return false end
+    r.asked_ms, r.last_call_ms, r.interval_ms = nil, nil, max(interval_ms, r.interval_ms or 0)
+  elseif not r.asked_ms or (r.last_call_ms or r.asked_ms) > now + MINUTE then
+    r.asked_ms, r.last_call_ms = now, nil
+  elseif not r.last_call_ms and now >= r.asked_ms + (r.interval_ms or interval_ms) then
+    r.last_call_ms = now
+  else
+    return false
+  end
+  return true
+end
+
+-- Returns the size of stored text without what a change of release adds, so that the limit never prevents one.
+local function counted_bytes(text)
+  return #text:gsub(',"releases":%b{}', ''):gsub('"releases":%b{},', ''):gsub(',"outgoing":%b{}', '')
+    :gsub('"outgoing":%b{},', '')
+end
+
 local operations = {}
 
 local function check_definition(every_ms, cron, priority, headers)
@@ -166,6 +213,17 @@ local function check_definition(every_ms, cron, priority, headers)
   return reason or not first_match(rule, now) and 'the cron rule matches no date'
 end
 
+-- Puts a definition into force. The outgoing rule is kept until advance() has the offsets to tell what it left due.
+local function replace(s, new, since_ms)
+  if s.every_ms ~= new.every_ms or s.cron ~= new.cron or s.tz ~= new.tz then
+    s.outgoing = s.outgoing or s.tz and {every_ms = s.every_ms, cron = s.cron, tz = s.tz, after_ms = s.after_ms,
+      next_ms = s.next_ms, until_ms = now}
+    s.after_ms, s.next_ms, s.local_ms = max(s.after_ms, since_ms), nil, s.tz == new.tz and s.local_ms or nil
+  end
+  for member, value in pairs(new) do s[member] = value end
+  s.skip_overlap, s.last_id, s.releases = new.skip_overlap, new.skip_overlap and s.last_id, {order = s.releases.order}
+end
+
 local function define(skip_overlap, every_ms, cron, tz, payload, priority, ...)
   every_ms = tonumber(every_ms)
   local reason = check_definition(every_ms, cron, priority, {...})
@@ -175,24 +233,34 @@ local function define(skip_overlap, every_ms, cron, tz, payload, priority, ...)
   end
   -- A schedule may be created again at a node whose clock is slightly behind its last occurrence.
   local s = schedule or {after_ms = header.removed_ms < now + MINUTE and header.removed_ms or 0}
-  if s.every_ms ~= every_ms or s.cron ~= cron or s.tz ~= tz then
-    -- The new zone may be another name for the old one. Only advance() has the offsets that show this.
-    s.owed_ms = s.every_ms == every_ms and s.cron == cron and (s.next_ms or s.owed_ms) or nil
-    s.after_ms, s.next_ms, s.local_ms = max(s.after_ms, now), nil, s.tz == tz and s.local_ms or nil
+  local new = {every_ms = every_ms, cron = cron, tz = tz, payload = payload, priority = tonumber(priority),
+    headers = {...}, skip_overlap = skip_overlap}
+  local release, current = release_of(new), schedule and release_of(s)
+  s.releases = s.releases or {order = {current}}
+  local order = s.releases.order
+  if rank(s, release) == 0 then order[#order + 1] = release end
+  if release ~= current and (not schedule or may_take_over(s, release)) then
+    -- The rule counts from the time since which it should have applied. For a release that was displaced, that is past.
+    local is_fallback = rank(s, release) < rank(s, current)
+    replace(s, new, is_fallback and s.releases.asked_ms or operation == 'resume' and s.after_ms or now)
+    while #order > RELEASES_MAX and order[1] ~= release do table.remove(order, 1) end
   end
-  s.every_ms, s.cron, s.tz, s.payload, s.priority, s.headers = every_ms, cron, tz, payload, tonumber(priority), {...}
-  s.skip_overlap, s.last_id = skip_overlap, skip_overlap and s.last_id
-  local old_bytes = #(fields[place + 1] or '')
+  local old_text = fields[place + 1] or ''
   fields[place], fields[place + 1] = name, cjson.encode(s)
-  if #fields[place + 1] > old_bytes and (#fields / 2 - 1 > SCHEDULES_MAX or #table.concat(fields) > BYTES_MAX) then
+  local all = table.concat(fields)
+  if #fields / 2 - 1 > SCHEDULES_MAX or #all > BYTES_MAX and
+      counted_bytes(fields[place + 1]) > counted_bytes(old_text) and counted_bytes(all) > BYTES_MAX then
     return {err = ('LIMIT a topic has at most %d schedules, of %d bytes in total'):format(SCHEDULES_MAX, BYTES_MAX)}
   end
-  return save() and {ok = 'OK'} or {err = 'NOTOPIC the topic that stores the schedules is missing, or unusable ' ..
+  return save() and release or {err = 'NOTOPIC the topic that stores the schedules is missing, or unusable ' ..
     'because STREAMS_WITH=cache separates streams from the queue nodes'}
 end
 
 function operations.define(...) return define(nil, ...) end
 function operations.define_without_overlap(...) return define(true, ...) end
+
+-- Repeats a definition, unless the schedule has been removed meanwhile.
+function operations.resume(definer, ...) return schedule and operations[definer](...) or 0 end
 
 local function publish(schedule_name, s)
   local command = {'QUEUE.PUBLISH', topic, s.payload}
@@ -213,39 +281,68 @@ local function update(at, text)
   fields[at + 1], has_changes = text, true
 end
 
+local function rule_of(s)
+  if s.every_ms > 0 then return {every_ms = s.every_ms} end
+  rules[s.cron] = rules[s.cron] or parse_cron(s.cron)
+  return rules[s.cron]
+end
+
+-- Returns the occurrence that the outgoing rule left due, if any. In another zone, only its first one is known.
+local function left_due(s, offsets)
+  local old, due_ms, local_ms = s.outgoing, nil, nil
+  if old.every_ms > 0 or old.tz == s.tz then
+    due_ms, local_ms = latest_occurrence(rule_of(old), offsets, old.after_ms, old.until_ms)
+  elseif old.next_ms and old.next_ms <= old.until_ms then
+    due_ms = old.next_ms
+  end
+  if due_ms and due_ms > (s.last_ms or 0) then return due_ms, local_ms end
+end
+
 -- Advances the schedule whose name is fields[at] to the present, adds it to `due` if it has a message to publish, and
 -- returns its reply. `state` is what QUEUE.STATE has told the client about the message `id`.
-local function advance(at, tz, zone_ms, offsets, id, state)
+local function advance(at, tz, zone_ms, offsets, id, state, release, interval_ms)
   if not at then return {'status', 'removed'} end
   local s = cjson.decode(fields[at + 1])
-  if tz ~= s.tz or math.abs(now - zone_ms) > DAY then return {'status', 'zone', 'tz', s.tz, 'now_ms', now} end
+  local is_waiting, count = release ~= release_of(s), #fields / 2 - 1
+  s.releases = s.releases or {order = {}}
+  if attend(s, release, not is_waiting, tonumber(interval_ms)) then update(at, cjson.encode(s)) end
+  if is_waiting and may_take_over(s, release) then return {'status', 'resume', 'now_ms', now, 'schedules', count} end
+  if tz ~= s.tz or math.abs(now - zone_ms) > DAY then
+    return {'status', 'zone', 'tz', s.tz, 'now_ms', now, 'schedules', count}
+  end
   offsets = cjson.decode(offsets)
-  local rule = s.every_ms > 0 and {every_ms = s.every_ms} or rules[s.cron] or parse_cron(s.cron)
-  rules[s.cron] = rule
+  local rule = rule_of(s)
   if s.owed_ms then
-    -- A client of 0.8.0 may have published meanwhile.
     local is_owed = s.owed_ms > (s.last_ms or 0) and next_occurrence(rule, offsets, s.owed_ms - 1) == s.owed_ms
     if is_owed then s.after_ms = math.min(s.after_ms, s.owed_ms - 1) end
     s.owed_ms, s.next_ms = nil, nil
   end
   local reset_ms = s.after_ms > now + HOUR and s.after_ms - now
-  if reset_ms then s.after_ms, s.local_ms, s.last_ms, s.skipped_ms, s.next_ms = now, nil, nil, nil, nil end
-  local status, next_ms = 'waiting', next_occurrence(rule, offsets, s.after_ms)
-  if next_ms <= now then
+  if reset_ms then
+    s.after_ms, s.local_ms, s.last_ms, s.skipped_ms, s.next_ms, s.outgoing = now, nil, nil, nil, nil, nil
+  end
+  local status, next_ms, due_ms, local_ms = 'waiting', next_occurrence(rule, offsets, s.after_ms), nil, nil
+  if s.outgoing then
+    due_ms, local_ms = left_due(s, offsets)
+    s.outgoing, s.next_ms = nil, nil
+  end
+  if not due_ms and next_ms <= now then due_ms, local_ms = latest_occurrence(rule, offsets, s.after_ms, now) end
+  if due_ms then
     if s.last_id and s.last_id ~= id then return {'status', 'check', 'id', s.last_id, 'now_ms', now} end
-    local due_ms, local_ms = latest_occurrence(rule, offsets, s.after_ms)
     -- A client with other time zone data may have published the same local time already.
     if not local_ms or local_ms > (s.local_ms or 0) then
       status = s.last_id and not OVER[state] and 'skipped' or 'published'
       s[status == 'skipped' and 'skipped_ms' or 'last_ms'], s.local_ms = due_ms, local_ms
       s.skips = status == 'skipped' and (s.skips or 0) + 1 or nil
     end
-    s.after_ms, s.next_ms, next_ms = due_ms, nil, next_occurrence(rule, offsets, due_ms)
+    s.after_ms, s.next_ms = max(s.after_ms, due_ms), nil
+    next_ms = next_occurrence(rule, offsets, s.after_ms)
   end
   -- The client warns at the 3rd, 30th, 300th, ... skip in a row.
   local skips = status == 'skipped' and tostring(s.skips):match('^30*$') and s.skips or false
-  local reply = {'status', status, 'id', false, 'now_ms', now, 'after_ms', s.after_ms, 'next_ms', next_ms,
-    'reset_ms', reset_ms, 'schedules', #fields / 2 - 1, 'skips', skips}
+  local reply = {'status', status, 'id', false, 'now_ms', now, 'after_ms', due_ms or s.after_ms,
+    'next_ms', max(next_ms, now + 1), 'reset_ms', reset_ms, 'schedules', count, 'skips', skips,
+    'wake_ms', is_waiting and now + max(1000, floor(interval_ms / 5))}
   if status == 'published' then due[#due + 1] = {at = at, schedule = s, before = fields[at + 1], reply = reply} end
   if next_ms ~= s.next_ms then
     s.next_ms = next_ms
@@ -279,10 +376,10 @@ function operations.tick(...)
   return reply
 end
 
-function operations.poll(...)
-  local arguments, places, replies = {...}, {}, {}
+function operations.poll()
+  local places, replies = {}, {}
   for at = 3, #fields, 2 do places[fields[at]] = at end
-  for i = 1, #arguments, 6 do replies[#replies + 1] = advance(places[arguments[i]], unpack(arguments, i + 1, i + 5)) end
+  for i = 3, #ARGV, 8 do replies[#replies + 1] = advance(places[ARGV[i]], unpack(ARGV, i + 1, i + 7)) end
   publish_due()
   local first = due[1] and due[1].reply
   return first and first.err and first.err:match('^NOTOPIC') and first or replies
@@ -315,4 +412,6 @@ function operations.list()
   return rows
 end
 
+-- The arguments of a full poll would not fit Lua's stack.
+if operation == 'poll' then return operations.poll() end
 return operations[operation](unpack(ARGV, 3))

@@ -13,7 +13,7 @@
 #include <poll.h>
 #include <time.h>
 
-enum { LATE_MS = 60000, TIME_BYTES = 32 };
+enum { LATE_MS = 60000 };
 
 struct schedule_command {
     struct cli *c;
@@ -32,11 +32,11 @@ static int check_reply(struct schedule_command *s)
     return resp_is_error(s->scheduler.reply) ? cli_refused(s->c, s->scheduler.reply) : CLI_OK;
 }
 
-static const char *format_time(int64_t unix_ms, char out[TIME_BYTES])
+const char *queue_time_text(int64_t unix_ms, char out[TIME_TEXT_BYTES])
 {
     struct tm utc;
     bool known = unix_ms > 0 && gmtime_r(&(time_t){unix_ms / 1000}, &utc) != NULL;
-    return known && strftime(out, TIME_BYTES, "%Y-%m-%dT%H:%M:%SZ", &utc) > 0 ? out : "-";
+    return known && strftime(out, TIME_TEXT_BYTES, "%Y-%m-%dT%H:%M:%SZ", &utc) > 0 ? out : "-";
 }
 
 static int with_scheduler(struct cli *c, int (*run)(struct schedule_command *s))
@@ -103,18 +103,21 @@ static int define(struct schedule_command *s)
         scheduler_call_with_topics(&s->scheduler, argv, argc);
     }
     int code = check_reply(s);
+    if (code == CLI_OK) {
+        scheduler_keep_definition(&s->scheduler, argv, argc);
+    }
     return scheduler_failed_with(&s->scheduler, "ERR invalid schedule") ? CLI_USAGE : code;
 }
 
 static void show_tick(struct schedule_command *s, slice_t reply)
 {
     struct cli *c = s->c;
-    char text[TIME_BYTES];
+    char text[TIME_TEXT_BYTES];
     int64_t after_ms = schedule_field_ms(reply, "after_ms");
     slice_t id = resp_field_text(reply, "id");
     if (!s->announced && !c->opt.quiet) {
         fprintf(c->err, "synaxis: queue schedule: running until interrupted; the next message is due at %s\n",
-                format_time(schedule_field_ms(reply, "next_ms"), text));
+                queue_time_text(schedule_field_ms(reply, "next_ms"), text));
     }
     if (schedule_field_ms(reply, "reset_ms") > 0) {
         fputs("synaxis: queue schedule: the cluster's clock went back; the schedule continues from the present\n",
@@ -122,14 +125,14 @@ static void show_tick(struct schedule_command *s, slice_t reply)
     }
     if (slice_ieq(resp_field_text(reply, "status"), "skipped") && !c->opt.quiet) {
         fprintf(c->err, "synaxis: queue schedule: skipped %s, because the previous message is unfinished\n",
-                format_time(after_ms, text));
+                queue_time_text(after_ms, text));
     }
     bool ahead = after_ms > schedule_field_ms(reply, "now_ms") + LATE_MS;
     if (ahead && !s->failing) {
         fprintf(c->err,
                 "synaxis: queue schedule: the cluster's clock went back, so nothing is published before %s\n"
                 "  To start from now, use synaxis queue unschedule and run this command again.\n",
-                format_time(after_ms, text));
+                queue_time_text(after_ms, text));
     }
     s->announced = true;
     s->failing = ahead;
@@ -141,7 +144,7 @@ static void show_tick(struct schedule_command *s, slice_t reply)
         output_json(c->out, buf_slice(&row));
         buf_fini(&row);
     } else if (id.len > 0) {
-        fprintf(c->out, "%s ", format_time(after_ms, text));
+        fprintf(c->out, "%s ", queue_time_text(after_ms, text));
         output_text(c->out, id);
         fputc('\n', c->out);
     }
@@ -153,9 +156,9 @@ static int tick(struct schedule_command *s)
 {
     struct cli *c = s->c;
     uint64_t pause_ms = c->opt.interval_ms;
-    switch (scheduler_tick(&s->scheduler, c->argv[1])) {
+    switch (scheduler_tick(&s->scheduler, c->argv[1], pause_ms, 1)) {
     case SCHEDULE_RUNNING:
-        pause_ms = scheduler_pause_ms(&s->scheduler, pause_ms, 1);
+        pause_ms = scheduler_pause_ms(&s->scheduler);
         show_tick(s, s->scheduler.reply);
         break;
     case SCHEDULE_UNAVAILABLE:
@@ -293,7 +296,7 @@ static void print_table(const struct cli *c, slice_t rows, uint32_t count)
     static const char *const titles[] = {"TOPIC", "NAME", "RULE", "ZONE", "LAST", "NEXT"};
     struct table table;
     struct reader r = reader_of(rows);
-    char text[TIME_BYTES];
+    char text[TIME_TEXT_BYTES];
     table_init(&table, sizeof titles / sizeof *titles);
     for (uint32_t i = 0; i < table.columns; i++) {
         table_cell(&table, "%s", titles[i]);
@@ -308,8 +311,8 @@ static void print_table(const struct cli *c, slice_t rows, uint32_t count)
             table_cell_text(&table, resp_field_text(row, "cron"));
         }
         table_cell_text(&table, resp_field_text(row, "tz"));
-        table_cell(&table, "%s", format_time(schedule_field_ms(row, "last_ms"), text));
-        table_cell(&table, "%s%s", format_time(schedule_field_ms(row, "next_ms"), text),
+        table_cell(&table, "%s", queue_time_text(schedule_field_ms(row, "last_ms"), text));
+        table_cell(&table, "%s%s", queue_time_text(schedule_field_ms(row, "next_ms"), text),
                    schedule_field_ms(row, "overdue_ms") > LATE_MS ? " (overdue)" : "");
     }
     table_print(c, &table);

@@ -59,7 +59,7 @@ class Data:
         for tag in TAGS:
             say('QUEUE.CREATE', tag[1])
             say('QUEUE.CREATE', f'{tag[1]}:schedules{tag}', 'PARTITIONS', 1, 'MAXAGE', 0, 'RETENTION', 0)
-            schedule(say, tag[1], 'define', 'hourly', HOUR, '', 'UTC', 'scheduled', 0, HOUR)
+            self.release = schedule(say, tag[1], 'define', 'hourly', HOUR, '', 'UTC', 'scheduled', 0, HOUR)
         self.expected = self.read(say)
 
     @staticmethod
@@ -139,7 +139,7 @@ class Data:
             entries = say('XREADGROUP', 'GROUP', 'readers', 'bob', 'STREAMS', tag + 'stream', '>')[tag + 'stream']
             assert [entry[0] for entry in entries] == [f'{i}-1' for i in range(4, 10)]
         for tag in TAGS:
-            schedule(say, tag[1], 'tick', 'hourly', 'UTC', 2 * HOUR, '[0]', 2 * HOUR)
+            schedule(say, tag[1], 'tick', 'hourly', 'UTC', 2 * HOUR, '[0]', '', '', self.release, 1000, 2 * HOUR)
             assert consume(say, tag[1], 1) == ['scheduled']
             say('QUEUE.CREATE', tag + 'new')
             say('MULTI')

@@ -1,5 +1,6 @@
 """The command line and the libraries run schedules alike, also beside the libraries of the last release."""
 import contextlib
+import itertools
 import json
 import pathlib
 import shutil
@@ -91,6 +92,28 @@ def test_an_occurrence_is_skipped_while_the_previous_message_is_unfinished() -> 
                 assert len(consume(say, kind)) == 1, 'the previous message went with its topic'
                 with running(cluster, 'cli', kind):
                     wait_for_more(say, kind)
+
+
+def test_each_client_resumes_its_definition_after_a_rollback() -> None:
+    needs_raft('it sets the clock of a single node')
+    with Cluster(1, CALM, start=False) as cluster, contextlib.ExitStack() as stack:
+        clock = Faults(cluster.nodes[0])
+        clock.set(wall_ms=0)
+        cluster.start()
+        say = prepare(cluster, *KINDS)
+        for kind in KINDS:
+            stack.enter_context(running(cluster, kind, kind))
+            with background(cluster, 'queue', 'schedule', kind, 'beat', '--cron', '@yearly') as newer:
+                wait_for('the newer release', lambda newer=newer: 'running' in newer.text())
+        jumps = itertools.count(10000, 10000)  # They shorten the wait for the newer release.
+
+        def have_resumed() -> bool:
+            clock.set(wall_ms=next(jumps))
+            return [row['every_ms'] for row in schedules(cluster)] == [100] * len(KINDS)
+
+        wait_for('the older release', have_resumed, 60)
+        for kind in KINDS:
+            wait_for_more(say, kind)
 
 
 def test_schedules_continue_after_a_corrected_clock() -> None:

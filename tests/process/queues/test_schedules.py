@@ -1,5 +1,6 @@
 """Recurring messages: share/schedule.lua under a simulated clock, and the commands that call it."""
 import datetime
+import hashlib
 import json
 import os
 import pathlib
@@ -49,15 +50,20 @@ class Script:
         for topic in 't', 't:schedules{t}':
             retry(self.client.cmd, 'QUEUE.CREATE', topic, 'PARTITIONS', 1)
 
-    def call(self, now, *arguments):
-        return retry(self.client.cmd, 'EVAL', SCRIPT, 2, 't:schedules{t}', 't', *arguments, now)
+        self.releases = {}  # This has the latest release of each schedule.
+
+    def call(self, now, *arguments, script=SCRIPT):
+        reply = retry(self.client.cmd, 'EVAL', script, 2, 't:schedules{t}', 't', *arguments, now)
+        if arguments[0] == 'define':
+            self.releases[arguments[1]] = reply
+        return reply
 
     def define(self, now, name, cron, payload='x'):
         self.call(now, 'define', name, 0, cron, 'Europe/Berlin', payload, 0)
 
     def tick(self, now, name, offsets=None):
         """Returns the occurrence that was published, or None."""
-        reply = as_map(self.call(now, 'tick', name, 'Europe/Berlin', now, json.dumps(offsets or BERLIN)))
+        reply = as_map(self.call(now, 'tick', name, 'Europe/Berlin', now, json.dumps(offsets or BERLIN), '', '', self.releases[name], 1000))
         return reply['after_ms'] if reply['status'] == 'published' else None
 
 
@@ -75,18 +81,15 @@ def test_the_calendar():
         assert 'other' not in output(cluster, 'queue', 'list')
 
 
-def test_another_name_for_the_zone_keeps_an_overdue_occurrence() -> None:
-    start, due = utc('2027-01-05 00:00'), utc('2027-01-05 05:00')
-    late = due + 3 * HOUR
+def test_another_zone_keeps_an_overdue_occurrence() -> None:
+    start, late = utc('2027-01-05 00:00'), utc('2027-01-05 08:00')
     with Cluster(1) as cluster:
         script = Script(cluster)
-        for zone, offsets, expected in ('CET', BERLIN, due), ('UTC', [0], None):
+        for zone, offsets, due in ('CET', BERLIN, utc('2027-01-05 05:00')), ('UTC', [0], utc('2027-01-05 06:00')):
             script.call(start, 'define', zone, 0, '0 6 * * *', zone, 'x', 0)
-            script.call(start, 'tick', zone, zone, start, json.dumps(offsets))
-            for published in expected, None:
-                script.define(late, zone, '0 6 * * *')
-                assert [script.tick(late, zone), script.tick(late, zone)] == [published, None], zone
-                script.call(late, 'define', zone, 0, '0 6 * * *', zone, 'x', 0)
+            script.call(start, 'tick', zone, zone, start, json.dumps(offsets), '', '', script.releases[zone], 1000)
+            script.define(late, zone, '0 6 * * *')
+            assert [script.tick(late, zone), script.tick(late, zone)] == [due, None], zone
 
 
 def test_outages_changes_and_limits():
@@ -129,7 +132,9 @@ def test_one_call_publishes_a_thousand_schedules():
         [(_, (*header, _, stored))] = retry(script.client.cmd, 'XRANGE', store, '-', '+')
         refused = json.dumps({**json.loads(stored), 'priority': 9})
         retry(script.client.cmd, 'XADD', store, '*', *header, *(value for name in range(1000) for value in (name, refused if name == 5 else stored)))
-        ticks = [value for name in (*range(1000), 0, 'missing') for value in (name, 'UTC', HOUR, '[0]', '', '')]
+        its_release = hashlib.sha1(b'[3600000,"","UTC","x",9,{},false]').hexdigest()[:12]
+        ticks = [value for name in (*range(1000), 0, 'missing')
+                 for value in (name, 'UTC', HOUR, '[0]', '', '', its_release if name == 5 else script.releases[0], 1000)]
         for expected in 'published', 'waiting':
             replies = script.call(2 * HOUR, 'poll', '', *ticks)
             assert 'ERR' in str(replies.pop(5)), 'a refused occurrence stays due'

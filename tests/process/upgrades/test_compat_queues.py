@@ -26,8 +26,12 @@ def check_schedules_continue(cluster):
     for when in ('early', 'late'):
         assert {'cron': '30 2 * * *', 'tz': 'Europe/Berlin', 'payload': 'report'}.items() <= stored[f'{when} nightly'].items(), stored
         often = stored[f'{when} often']
+        definition = often['name'], INTERVAL_MS, '', often['tz'], 'ping', often['priority'], 'to', 'ann'
+        release = say('EVAL', SCRIPT, 2, SCHEDULE_STORE, 'reports', 'define', *definition, often['last_ms'])
+        assert f'"order":["{release}"]' in str(say('XRANGE', SCHEDULE_STORE, '-', '+')), 'the definition is the stored one'
         for now, status in ((often['last_ms'], 'waiting'), (often['last_ms'] + INTERVAL_MS, 'published')):
-            reply = as_map(say('EVAL', SCRIPT, 2, SCHEDULE_STORE, 'reports', 'tick', often['name'], often['tz'], now, '[0]', now))
+            reply = as_map(say('EVAL', SCRIPT, 2, SCHEDULE_STORE, 'reports', 'tick', often['name'], often['tz'], now, '[0]',
+                               '', '', release, 1000, now))
             assert reply['status'] == status, reply
         [message] = say('QUEUE.PEEK', *reply['id'].split(':'))
         assert (message['payload'], message['headers']) == ('ping', {'schedule': often['name'], 'scheduled_ms': str(now), 'to': 'ann'}), message
