@@ -71,7 +71,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"ordered", 0, OPT_TEXT, AT(ordered), 0, 0, "key|none", "key: a message waits for earlier ones of its key to be acknowledged"},
     {"spread", 0, OPT_FLAG, AT(spread), 0, 0, NULL, "distribute the topic's partitions over the Raft groups"},
     {"colocate", 0, OPT_FLAG, AT(colocate), 0, 0, NULL, "keep the topic's partitions in one Raft group"},
-    {"group", 'g', OPT_TEXT, AT(group), 0, 0, "NAME", "consumer group"},
+    {"group", 'g', OPT_TEXT, AT(group), 0, 0, "NAME", "consumer group; commands that inspect or repair a topic default to its only one"},
     {"consumer", 0, OPT_TEXT, AT(consumer), 0, 0, "NAME", "name of this consumer in its group (default: this process)"},
     {"shared", 0, OPT_FLAG, AT(shared), 0, 0, NULL, "use a shared consumer group, in which any idle consumer gets the next message"},
     {"count", 0, OPT_NUMBER, AT(count), 1, UINT32_MAX, "N", "at most this many messages, keys or events"},

@@ -2,6 +2,8 @@
 #ifndef SYN_CLI_CLI_ARGS_H
 #define SYN_CLI_CLI_ARGS_H
 
+#include "utils/limits.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -76,6 +78,7 @@ struct cli {
     char **argv; /* operands, argc of them, NULL behind the last */
     int argc;
     const struct cli_offline *offline;
+    char only_group[LIMIT_NAME_BYTES + 1]; /* See queue_find_group. */
     bool has_read_nodes; /* See cli_endpoints. */
     bool color; /* out is a terminal and NO_COLOR is not set */
     struct given_option given[CLI_OPTIONS_MAX]; /* one for each row of CLI_OPTIONS */

@@ -113,22 +113,13 @@ int cmd_queue_peek(struct cli *c)
     return cli_request(c, &w, 0, cli_show);
 }
 
-bool queue_needs_group(struct cli *c)
-{
-    if (c->opt.group != NULL && c->opt.group[0] != '\0') {
-        return true;
-    }
-    fprintf(c->err, "synaxis: %s: name the consumer group with --group%s\n", c->command->path,
-            strcmp(c->command->path, "queue consume") == 0 ? " (synaxis queue tail looks without taking part)" : "");
-    return false;
-}
-
 /* command topic GROUP group, and one word more unless it is NULL */
 static int of_group(struct cli *c, const char *command, const char *more, enum queue_use use)
 {
     struct resp_client client;
     slice_t reply;
-    int code = queue_needs_group(c) ? cli_client(c, &client) : CLI_USAGE;
+    int code = queue_find_group(c, c->argv[0], true);
+    code = code == CLI_OK ? cli_client(c, &client) : code;
     if (code != CLI_OK) {
         return code;
     }
@@ -172,10 +163,8 @@ int cmd_queue_seek(struct cli *c)
         fprintf(c->err, "synaxis: %s looks like a time in seconds, and as an offset it would skip every message: nothing was done, use %s000\n", c->argv[1], c->argv[1]);
         return CLI_USAGE;
     }
-    if (strcasecmp(c->argv[1], "BEGIN") != 0 && !queue_confirm_for_group(c, "Skip all messages before that position for")) {
-        return CLI_USAGE;
-    }
-    return of_group(c, "QUEUE.SEEK", c->argv[1], QUEUE_CREATES_GROUP);
+    int code = strcasecmp(c->argv[1], "BEGIN") == 0 ? CLI_OK : queue_confirm_for_group(c, "Skip all messages before that position for");
+    return code == CLI_OK ? of_group(c, "QUEUE.SEEK", c->argv[1], QUEUE_CREATES_GROUP) : code;
 }
 
 int cmd_queue_dlq(struct cli *c)
@@ -190,6 +179,6 @@ int queue_ask_group(struct cli *c, const char *command)
 
 int cmd_queue_forget(struct cli *c)
 {
-    bool confirmed = queue_confirm_for_group(c, "Delete the position, the waiting messages and the dead letters of");
-    return confirmed ? of_group(c, "QUEUE.FORGET", NULL, QUEUE_CREATES_NOTHING) : CLI_USAGE;
+    int code = queue_confirm_for_group(c, "Delete the position, the waiting messages and the dead letters of");
+    return code == CLI_OK ? of_group(c, "QUEUE.FORGET", NULL, QUEUE_CREATES_NOTHING) : code;
 }

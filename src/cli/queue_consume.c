@@ -184,7 +184,8 @@ int cmd_queue_consume(struct cli *c)
 {
     struct consumer k = {.c = c, .batch_limit = CLAIM_COUNT};
     struct queue_signals before;
-    if (!queue_needs_group(c)) {
+    if (c->opt.group == NULL || c->opt.group[0] == '\0') {
+        fputs("synaxis: queue consume: name the consumer group with --group (synaxis queue tail looks without taking part)\n", c->err);
         return CLI_USAGE;
     }
     unique_name("cli", k.name);

@@ -147,7 +147,7 @@ function card({ topic, group }, { message_id: id, state, deliveries, consumer, r
     ['Key', body?.key && valueCell(body.key)],
     ['Headers', headers?.pairs.length && fieldList(headers)],
     ['Payload', !body ? h('small', null, 'not stored') : 'pairs' in body.payload ? fieldList(body.payload) : valueCell(body.payload)],
-    [['dead', 'discarded'].includes(state) ? 'Failure' : 'Last error', (state === 'dead' || error) && failure(error)],
+    [['dead', 'discarded'].includes(state) ? 'Failure' : state === 'delayed' ? 'Waits because' : 'Last error', (state === 'dead' || error) && failure(error)],
     ...(job ? jobFacts(job) : []),
   ];
   return h('li', { class: 'card', 'data-key': textOf(id) },

@@ -34,6 +34,16 @@ async function ends() {
   await page.locator('.messages summary', { hasText: /^ZeroDivisionError: [^[]*zero$/ }).waitFor();
 }
 
+/** The list of delayed jobs and the job's own page both say why it waits. */
+async function unknownTask() {
+  const id = await python("print(app.remote('multiply').enqueue().id)");
+  await enter(page, 'Message ID', id);
+  await expectCard(/^multiply.*delayed.*Waits because.*multiply/);
+  await page.getByRole('button', { name: /^Delayed/ }).click();
+  await page.locator('button[aria-pressed=true]', { hasText: /^Delayed/ }).waitFor();
+  await expectCard(/^multiply.*delayed.*Waits because.*multiply/);
+}
+
 async function deletion() {
   const info = async () => (await redis(one, 'QUEUE.INFO', 'tasks')).split('\n');
   await redis(one, 'QUEUE.ALTER', 'tasks', 'VISIBILITY', '45000');
@@ -54,7 +64,7 @@ app.queue('ticks').schedule('tick', every=0.1)
 app.client.command('QUEUE.DELETE', 'ticks')
 while True:
     try:
-        info = app.client.command('QUEUE.INFO', 'ticks')
+        info = synaxis._protocol.as_dict(app.client.command('QUEUE.INFO', 'ticks'))
         break
     except synaxis.Error:
         time.sleep(0.02)
@@ -65,6 +75,7 @@ await test(async () => {
   const worker = spawn('python3', ['-c', `${APP}app.work()`], { env, stdio: 'ignore' });
   try {
     await ends();
+    await unknownTask();
     await deletion();
     await deletionUnderSchedule();
     assert.deepEqual(errors, []);

@@ -2,6 +2,7 @@
  */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
+#include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/terminal/prompt.h"
 #include "communication/resp_fields.h"
@@ -10,6 +11,45 @@
 #include "utils/limits.h"
 
 #include <stdlib.h>
+
+/* Selects the only consumer group in a reply to QUEUE.GROUPS, unless its name cannot be an argument. */
+static int select_only_group(struct cli *c, slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    slice_t name = resp_take_array(&r) == 1 ? resp_field_text(resp_take_value(&r), "group") : SLICE_NONE;
+    if (name.len > 0 && name.len < sizeof c->only_group && memchr(name.ptr, '\0', name.len) == NULL) {
+        c->opt.group = memcpy(c->only_group, name.ptr, name.len);
+    }
+    return CLI_OK;
+}
+
+static int require_only_group(struct cli *c, slice_t reply)
+{
+    select_only_group(c, reply);
+    if (c->opt.group != NULL) {
+        return CLI_OK;
+    }
+    struct reader r = reader_of(reply);
+    uint32_t count = resp_take_array(&r);
+    fprintf(c->err, "synaxis: %s: name the consumer group with --group; the topic has%s", c->command->path,
+            count > 0 ? "" : " none");
+    for (uint32_t i = 0; i < count; i++) {
+        fputs(i > 0 ? ", " : " ", c->err);
+        output_text(c->err, resp_field_text(resp_take_value(&r), "group"));
+    }
+    fputc('\n', c->err);
+    return CLI_USAGE;
+}
+
+int queue_find_group(struct cli *c, const char *topic, bool is_needed)
+{
+    if (c->opt.group != NULL && c->opt.group[0] == '\0') {
+        fprintf(c->err, "synaxis: %s: the name after --group is empty\n", c->command->path);
+        return CLI_USAGE;
+    }
+    const struct words w = WORDS("QUEUE.GROUPS", topic);
+    return c->opt.group != NULL ? CLI_OK : cli_request(c, &w, 0, is_needed ? require_only_group : select_only_group);
+}
 
 /* Sends the `n_head` arguments in `head`, followed by the message IDs of the command line, and shows the reply. */
 static int send_with_ids(struct cli *c, const char *const *head, uint32_t n_head)
@@ -44,7 +84,8 @@ static int send_with_optional_group(struct cli *c, const char *command)
 
 int cmd_queue_state(struct cli *c)
 {
-    return send_with_optional_group(c, "QUEUE.STATE");
+    int code = queue_find_group(c, c->argv[0], false);
+    return code == CLI_OK ? send_with_optional_group(c, "QUEUE.STATE") : code;
 }
 
 int cmd_queue_promote(struct cli *c)
@@ -90,7 +131,11 @@ static int scan_pages(struct cli *c, struct resp_client *client)
 
 int cmd_queue_scan(struct cli *c)
 {
-    return cli_with_client(c, scan_pages);
+    slice_t state = slice_str(c->argv[1]);
+    int code = queue_find_group(c, c->argv[0],
+                                slice_ieq(state, "blocked") || slice_ieq(state, "in_flight") ||
+                                    slice_ieq(state, "retrying") || slice_ieq(state, "dead"));
+    return code == CLI_OK ? cli_with_client(c, scan_pages) : code;
 }
 
 int cmd_queue_cancel(struct cli *c)
@@ -137,25 +182,28 @@ static int send_for_letters(struct cli *c, const char *command, const char *ques
 
 int cmd_queue_redrive(struct cli *c)
 {
-    return queue_needs_group(c) ? send_for_letters(c, "QUEUE.REDRIVE", NULL) : CLI_USAGE;
+    int code = queue_find_group(c, c->argv[0], true);
+    return code == CLI_OK ? send_for_letters(c, "QUEUE.REDRIVE", NULL) : code;
 }
 
-bool queue_confirm_for_group(struct cli *c, const char *action)
+int queue_confirm_for_group(struct cli *c, const char *action)
 {
     char question[512];
-    if (!queue_needs_group(c)) {
-        return false;
+    int code = queue_find_group(c, c->argv[0], true);
+    if (code != CLI_OK) {
+        return code;
     }
     snprintf(question, sizeof question, "%s '%.200s' in '%.200s'?", action, c->opt.group, c->argv[0]);
-    return prompt_confirm(c, question);
+    return prompt_confirm(c, question) ? CLI_OK : CLI_USAGE;
 }
 
 int cmd_queue_discard(struct cli *c)
 {
     enum { QUESTION_BYTES = 512 };
     char question[QUESTION_BYTES];
-    if (!queue_needs_group(c)) {
-        return CLI_USAGE;
+    int code = queue_find_group(c, c->argv[0], true);
+    if (code != CLI_OK) {
+        return code;
     }
     snprintf(question, sizeof question, "Delete %s dead letters of '%.200s' in '%.200s'?",
              c->argc > 1 || c->opt.count != CLI_UNSET ? "the selected" : "all", c->opt.group, c->argv[0]);
@@ -196,7 +244,8 @@ int cmd_queue_limit(struct cli *c)
         fputs("synaxis: queue limit: --rate needs --per, such as --per 1s\n", c->err);
         return CLI_USAGE;
     }
-    return queue_needs_group(c) ? cli_with_client(c, send_limits) : CLI_USAGE;
+    int code = queue_find_group(c, c->argv[0], true);
+    return code == CLI_OK ? cli_with_client(c, send_limits) : code;
 }
 
 int cmd_queue_pause(struct cli *c)

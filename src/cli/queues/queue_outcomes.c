@@ -12,11 +12,59 @@
 /* A node that has hung is noticed after this time, plus --timeout. */
 enum { ONE_WAIT_MS = 10000 };
 
+/* Prints a field on a line of its own, unless it is empty. */
+static void show_field(struct cli *c, slice_t name, slice_t value)
+{
+    enum { NAME_COLUMNS = 14 };
+    struct resp_value v = resp_first_value(value);
+    char text[TIME_TEXT_BYTES];
+    if (v.type == RT_NONE || v.type == RT_NULL || (v.type == RT_MAP && v.count == 0)) {
+        return;
+    }
+    output_text(c->out, name);
+    fprintf(c->out, "%*s", (int)minus_or_zero(NAME_COLUMNS, name.len) + 1, "");
+    if (slice_ieq(name, "published") || slice_ieq(name, "started") || slice_ieq(name, "ended") ||
+        slice_ieq(name, "died")) {
+        fputs(queue_time_text(v.num, text), c->out);
+    } else if (v.type == RT_BULK) {
+        output_lines(c->out, v.str);
+    } else {
+        output_inline(c->out, value);
+    }
+    fputc('\n', c->out);
+}
+
+/* Shows a reply to QUEUE.DESCRIBE. The payload of a task holds its arguments. */
+static int show_message(struct cli *c, slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    struct resp_value map = {0}, name = {0};
+    if (c->opt.json || !resp_next(&r, &map) || map.type != RT_MAP) {
+        return cli_show(c, reply);
+    }
+    slice_t task = resp_map_bytes(resp_map_bytes(reply, "headers"), "task");
+    show_field(c, SLICE_LIT("task"), task);
+    for (uint32_t i = 0; i < map.count && resp_next(&r, &name); i++) {
+        show_field(c, task.len > 0 && slice_ieq(name.str, "payload") ? SLICE_LIT("arguments") : name.str,
+                   resp_take_value(&r));
+    }
+    return CLI_OK;
+}
+
 int cmd_queue_show(struct cli *c)
 {
-    struct words w = WORDS("QUEUE.DESCRIBE", c->argv[0], c->argv[1], "PAYLOAD");
+    char *id = c->argv[c->argc - 1], *offset = strrchr(id, ':');
+    const char *partition = offset != NULL ? memrchr(id, ':', (size_t)(offset - id)) : NULL;
+    if (partition == NULL) {
+        fputs("synaxis: queue show: an ID has the form topic:partition:offset\n", c->err);
+        return CLI_USAGE;
+    }
+    char topic[LIMIT_NAME_BYTES + 2]; /* The server refuses a name that has been cut. */
+    snprintf(topic, sizeof topic, "%.*s", (int)(partition - id), id);
+    struct words w = WORDS("QUEUE.DESCRIBE", c->argc > 1 ? c->argv[0] : topic, id, "PAYLOAD");
+    int code = queue_find_group(c, c->argc > 1 ? c->argv[0] : topic, false);
     words_text_option(&w, "GROUP", c->opt.group);
-    return cli_request(c, &w, 0, cli_show);
+    return code == CLI_OK ? cli_request(c, &w, 0, show_message) : code;
 }
 
 /* Prints the result of a message that is over, or says why it has none. Returns the exit code. */
