@@ -376,7 +376,7 @@ class BaseQueue:
             if str(error).startswith('ERR invalid schedule'):
                 raise ValueError(str(error).removeprefix('ERR ')) from None
             raise
-        return Schedule(self._cluster, self.topic, name, (release, [operation, *definition]))
+        return Schedule(store, self.topic, name, (release, [operation, *definition]))
 
     async def unschedule(self, name: str) -> bool:
         """Removes a schedule, which stops it in every process, and returns whether it existed."""

@@ -25,11 +25,11 @@ Definition = tuple[bytes, Command]  # These are the script's reply to a definiti
 class Schedule:
     """Publishes the occurrences of one schedule in the background. Queue.schedule() returns it."""
 
-    def __init__(self, cluster: Cluster, topic: str, name: str, definition: Definition) -> None:
+    def __init__(self, store: ScheduleStore, topic: str, name: str, definition: Definition) -> None:
         self.name = name
-        self._process = cluster.enter()
-        self._entry = _Entry(cluster, name, definition)
-        self._poller = _Poller.add(cluster, topic, self._entry)
+        self._process = store.cluster.enter()
+        self._entry = _Entry(store.cluster, name, definition)
+        self._poller = _Poller.add(store, topic, self._entry)
         if _uwsgi.pauses_threads():
             log.warning('the schedule %r may be late, because %s', name, _uwsgi.ADVICE)
 
@@ -74,11 +74,11 @@ class _Entry:
 class _Poller:
     """Polls for all schedules that one client runs on one topic."""
 
-    def __init__(self, cluster: Cluster, topic: str) -> None:
-        self.woken = cluster.runtime.event()
-        self._cluster = cluster
+    def __init__(self, store: ScheduleStore, topic: str) -> None:
+        self.woken = store.cluster.runtime.event()
+        self._cluster = store.cluster
         self._topic = topic
-        self._store = ScheduleStore(cluster, topic)
+        self._store = store
         self._process = this_process()
         self._mutex = self._process.mutex  # This guards the table of pollers, and the replacement of their entries.
         self._pollers = _pollers.setdefault(self._process, {})
@@ -87,9 +87,9 @@ class _Poller:
         self._next_check = self._next_warning = self._interval = 0.0
 
     @classmethod
-    def add(cls, cluster: Cluster, topic: str, entry: _Entry) -> '_Poller':
+    def add(cls, store: ScheduleStore, topic: str, entry: _Entry) -> '_Poller':
         """Gives the entry to the topic's poller, which is started if there is none."""
-        new = cls(cluster, topic)
+        cluster, new = store.cluster, cls(store, topic)
         with new._mutex:
             poller = new._pollers.setdefault((cluster, topic), new)
             for other in poller._entries:
