@@ -104,7 +104,7 @@ const cases = {
       if (name) tenant.enterWith(name);
       return tenant.getStore();
     });
-    const jobs = await app.enqueueMany([['a', true], [], ['b'], [], [null, true], []].map((args) => task.prepare(...args)));
+    const jobs = await app.enqueueMany([['a'], [], ['b', true], [], [null, true], []].map((args) => task.prepare(...args)));
     await drain();
     assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), ['a', null, 'b', null, null, null]);
   },
