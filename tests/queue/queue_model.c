@@ -98,6 +98,7 @@ void model_time(struct model *m, uint64_t now)
                     ready(m, c, c->at_ms);
                 } else {
                     c->ending = ENDING_TIMEOUT;
+                    c->timed_out = c->delivery;
                     fail(m, &m->parts[k], g, c, SETTLE_DELAY_DEFAULT);
                 }
             }
@@ -277,7 +278,8 @@ bool model_settle(struct model *m, uint32_t part, int group, const struct settle
     struct model_group *g = &p->groups[group];
     struct model_copy *c = &g->copy[it->receipt.offset];
     bool moved = c->generation != g->generation && test_cluster_version() < FEATURE_RECEIPTS;
-    if (c->state != M_IN_FLIGHT || it->receipt.delivery != c->delivery || it->receipt.generation != c->generation || moved) {
+    bool is_late = it->kind == SETTLE_ACK && c->timed_out == c->delivery && c->state != M_DONE && test_cluster_version() >= FEATURE_LATE_ACKS;
+    if ((c->state != M_IN_FLIGHT && !is_late) || it->receipt.delivery != c->delivery || it->receipt.generation != c->generation || moved) {
         return false;
     }
     if (it->kind == SETTLE_ACK) {

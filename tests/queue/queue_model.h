@@ -16,6 +16,7 @@ struct model_copy {
     uint8_t ending;                /* an enum delivery_ending */
     bool is_retry;                 /* It has failed or was postponed since its last delivery, and must queue up. */
     uint64_t turn, barrier;        /* model.turns and the partition's end when it last became available */
+    uint64_t timed_out;            /* The delivery that has last ended by its timeout. */
     bool is_kept;                  /* The next model_release() leaves it in flight. */
 };
 struct model_group {

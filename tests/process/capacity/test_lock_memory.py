@@ -48,14 +48,15 @@ def test_only_the_database_that_fills_the_memory_or_its_quota_is_refused():
 
 
 @traits(tier='extended')
-def test_a_busy_database_loses_only_its_own_message_ids():
+def test_no_database_loses_message_ids_beside_a_busy_publisher():
     with Cluster(1, {**CALM, 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
         with node.client(timeout=60) as busy, node.client(timeout=60) as quiet:
             quiet.cmd('SELECT', 2)
             first = retry(quiet.cmd, 'QUEUE.PUBLISH', 'payments', 'p', 'ID', 'once')
+            own = retry(busy.cmd, 'QUEUE.PUBLISH', 'clicks', 'x', 'ID', 'once')
             for number in range(103):
                 retry(busy.cmd, 'QUEUE.PUBLISHBATCH', 'clicks', 1000, *['x'] * 1000, 'ID', number)
             assert retry(quiet.cmd, 'QUEUE.PUBLISH', 'payments', 'p', 'ID', 'once') == first
-            wait_for('the losses to be counted', lambda: node.metric('synaxis_database_ids_forgotten_total') == 3001)
+            assert retry(busy.cmd, 'QUEUE.PUBLISH', 'clicks', 'x', 'ID', 'once') == own

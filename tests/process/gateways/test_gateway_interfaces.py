@@ -31,7 +31,8 @@ slowlog|get slowlog|len /cache/invalidate /cluster /health /metrics /stats""".sp
 # These answers, and these fields of any answer, depend on chance, time, the node or log positions. Their structure is compared.
 VARYING = set("""
 acl|genpass hpttl hrandfield httl object|idletime pttl randomkey session.create spop srandmember time ttl zrandmember""".split())
-VARYING_FIELD = re.compile(r'.*(_ms|_at|time.*|token)|changed|client_id|cursor|died|id|idle|inactive|lock_id|node|receipt|session|version')
+VARYING_FIELD = re.compile(r'.*(_ms|_at|time.*|token)|changed|client_id|cursor|died|ended|id|idle|inactive|lock_id|node|published|'
+                           r'receipt|session|started|version')
 
 
 def comparable(answer: Any, varies: bool) -> Any:

@@ -85,7 +85,8 @@ def check_other_groups(client):
     for group in 'billing', 'analytics':
         retry(client.cmd, 'QUEUE.SEEK', 'paid', 'GROUP', group, 'BEGIN')
     first = client.cmd(*command)
-    client.cmd('QUEUE.CONSUME', 'paid', 'GROUP', 'billing', 'CONSUMER', 'c', 'SHARED', 'NOACK', 'BLOCK', 30000)
+    delivery, = client.cmd('QUEUE.CONSUME', 'paid', 'GROUP', 'billing', 'CONSUMER', 'c', 'SHARED', 'BLOCK', 30000)
+    client.cmd('QUEUE.ACK', 'paid', 'GROUP', 'billing', as_map(delivery)['receipt'])
     client.cmd('QUEUE.SEEK', 'paid', 'GROUP', 'analytics', 'END')
     assert client.cmd(*command) == first, 'billing would get the order twice'
 
