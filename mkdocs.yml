@@ -30,6 +30,7 @@ nav:
       - docs/promises.md
   - Use:
       - docs/tasks.md
+      - docs/django.md
       - docs/schedules.md
       - docs/job-libraries.md
       - docs/queues.md
