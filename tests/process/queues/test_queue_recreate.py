@@ -51,7 +51,7 @@ def answer(client, line, topic):
         reply = client.cmd(*(topic if word == 'T' else word for word in line.split()))
     except RespError as error:
         reply = '-' + error.text
-    return re.sub(r"\d{13}|'group', \d|'(oldest_ready_ms|id)', \d+", '#', repr(reply).replace(topic, 'T'))
+    return re.sub(r"\d{13}|'group', \d|'oldest_ready_ms', \d+|'id', '\d+'", '#', repr(reply).replace(topic, 'T'))
 
 
 def compare(lines, begin, again):
