@@ -264,6 +264,9 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
     /* In older cluster versions, these commands have a fixed number of arguments. */
     bool is_too_long = (x->env.version < FEATURE_DELIVERY_ENDINGS && argc > 6 && slice_ieq(argv[0], "QUEUE.LEAVE")) ||
                        (x->env.version < FEATURE_TIMED_PAUSES && argc > 4 && slice_ieq(argv[0], "QUEUE.PAUSE")) ||
+                       (x->env.version < FEATURE_OUTCOMES && argc > 6 && slice_ieq(argv[0], "QUEUE.EXTEND")) ||
+                       (x->env.version < FEATURE_CHECKED_REMOVALS && argc > 2 &&
+                        (slice_ieq(argv[0], "QUEUE.DELETE") || slice_ieq(argv[0], "QUEUE.PURGE"))) ||
                        (x->env.version < FEATURE_WHOLE_LISTINGS && argc > 1 && slice_ieq(argv[0], "SESSION.LIST"));
     struct access_refusal refusal;
     uint64_t work = (uint64_t)caller->rule_bytes * argc;
