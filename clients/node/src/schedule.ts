@@ -158,7 +158,8 @@ export class ScheduleStore {
         if (!hasCode(error, 'NOTOPIC') || now() >= deadline) throw error;
       }
       await pause(delay, [signal, this.cluster.closed]);
-      for (const topic of [[this.topic, ...this.topicOptions], [this.store, 'PARTITIONS', 1, 'MAXAGE', 0, 'RETENTION', 0]]) {
+      const storeOptions = ['PARTITIONS', 1, 'MAXAGE', 0, 'RETENTION', 0];
+      for (const topic of [[this.topic, ...this.topicOptions], [this.store, ...storeOptions]]) {
         await request(this.cluster, 'read', ['QUEUE.CREATE', ...topic], { signal }).catch((error: unknown) => {
           if (!hasCode(error, 'TOPICEXISTS')) throw error;
         });

@@ -47,7 +47,7 @@ void job_options_put(struct buf *out, const struct job_options *o)
 bool job_options_get(slice_t bytes, struct job_options *o)
 {
     struct reader r = reader_of(bytes);
-    uint64_t words[WORDS];
+    uint64_t words[WORDS] = {0};
     uint16_t mask = bytes.len > 0 ? reader_u16(&r) : 0;
     for (unsigned i = 0; i < WORDS; i++) {
         words[i] = mask >> i & 1 ? reader_u64(&r) : 0;
