@@ -1,5 +1,6 @@
 """Ties the lives of a job's subprocesses to its worker process, and the life of that to its supervisor."""
 import contextlib
+import glob
 import multiprocessing
 import os
 import signal
@@ -28,6 +29,25 @@ def kill_group(leader: int) -> None:
     if sys.platform != 'win32':
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.killpg(leader, signal.SIGKILL)
+
+
+def children(pid: int, thread: int | str = '*') -> set[int]:
+    """Returns the children that a thread of a process has started, or nothing where there is no /proc."""
+    found: set[int] = set()
+    for path in glob.glob(f'/proc/{pid}/task/{thread}/children'):
+        with contextlib.suppress(OSError), open(path, 'rb') as stream:
+            found.update(map(int, stream.read().split()))
+    return found
+
+
+def kill_trees(pids: set[int]) -> None:
+    """Kills these processes and their descendants, except those that have left this process's group."""
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            if sys.platform == 'linux' and os.getpgid(pid) == os.getpid():
+                os.kill(pid, signal.SIGSTOP)  # It must not start further children meanwhile.
+                kill_trees(children(pid))
+                os.kill(pid, signal.SIGKILL)
 
 
 def has_children() -> bool:

@@ -261,10 +261,7 @@ class _Supervisor:
             kill_group(child.pid)
         if child.process.exitcode == EXIT_FATAL:
             self._exit_code = 1
-        elif child.has_ended:
-            if self._settings['until_empty'] and not (child.is_retiring or self._is_stopping):
-                self._wanted -= 1
-        elif child.names or not self._is_stopping:
+        elif not child.has_ended and (child.names or not self._is_stopping):
             log.error('the process %d has died with the exit code %s', child.process.pid, child.process.exitcode)
             self._start_at = now() + RESTART_PAUSE
             for (_, receipt), last in child.last.items():
@@ -277,6 +274,8 @@ class _Supervisor:
         child.read()
         child.pipe.close()
         self._children.remove(child)
+        if child.has_ended and self._settings['until_empty'] and not (child.is_retiring or self._is_stopping):
+            self._wanted -= 1
 
     def _leaving(self, child: _Child, kept: dict[str, Any]) -> list[Command]:
         return [['QUEUE.LEAVE', topic, 'GROUP', GROUP, 'CONSUMER', name, 'KEEP', *kept.get(topic, ())]

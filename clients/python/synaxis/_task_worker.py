@@ -41,6 +41,9 @@ class Watcher:
     def on_timed(self, job: RunningJob, is_running: bool) -> None:
         """Is called on the thread of a job that has a time limit, before and after its task."""
 
+    def on_failing(self, job: RunningJob) -> None:
+        """Is called before a failure is reported, even if the job still runs."""
+
     def on_tick(self, workers: list['TaskWorker']) -> None:
         """Is called about once per TICK."""
 
@@ -86,6 +89,7 @@ class TaskWorker(Worker):
             job._fail_for_good(type(failure)(f'a chained job was refused: {failure}', failure.code))
 
     async def reject(self, delivery: Delivery, failure: BaseException) -> None:
+        self._watcher.on_failing(_job(delivery))
         await self.settle('QUEUE.NACK', delivery.receipt, *_job(delivery)._rejection(failure))
 
     async def _deal_with_refusal(self, job: RunningJob, error: Error) -> None:
@@ -102,8 +106,6 @@ class TaskWorker(Worker):
 
     async def _invoke(self, fields: dict[str, Any], delivery: Delivery) -> tuple[object, BaseException | None]:
         job, is_timed, began = _job(delivery), delivery.time_limit < math.inf, now()
-        if delivery.previous == b'timeout' and job.attempt <= job._attempts_max:
-            log.warning('the job %s of %r has lost its worker, and is retried in attempt %d', job.id, job.task, job.attempt)
         try:
             with delivery.timed():
                 if is_timed:

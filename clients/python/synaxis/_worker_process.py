@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from ._delivery import Delivery
 from ._errors import Error
-from ._process_group import has_children, kill_group, lead_group
+from ._process_group import children, has_children, kill_group, kill_trees, lead_group
 from ._signals import catch
 from ._task_run import RunningJob, log
 from ._task_worker import Crew, TaskWorker, Watcher, enable_loggers
@@ -89,7 +89,7 @@ class _Reporter(Watcher):
         self._settings = settings
         self._mutex = threading.RLock()
         self._is_hung = False
-        self._timed: set[RunningJob] = set()
+        self._timed: dict[RunningJob, tuple[int, set[int]]] = {}  # each job's thread, and its earlier children
         self._probe: tuple[threading.Event, float] | None = None  # the event loop's answer, and when it was asked
         self._jobs = 0
         self._latest: dict[object, list[Delivery]] = {}  # A worker lists these only after on_received().
@@ -107,11 +107,19 @@ class _Reporter(Watcher):
                 self._retire(f'it has taken {self._jobs} jobs')
 
     def on_timed(self, job: RunningJob, is_running: bool) -> None:
-        (self._timed.add if is_running else self._timed.discard)(job)
         self._send('timed', job.queue, job._delivery.receipt, _report(job) if is_running else None)
-        if not is_running and job._delivery.is_overdue and has_children():  # Cancelling a task ends no subprocess.
+        if is_running:
+            self._timed[job] = (thread := threading.get_native_id()), children(os.getpid(), thread)
+        else:
+            self.on_failing(job)
+            self._timed.pop(job, None)
+
+    def on_failing(self, job: RunningJob) -> None:
+        """Kills the subprocesses of an overdue job's thread. Any others end with this process's group."""
+        if job._delivery.is_overdue and (started := self._timed.get(job)) and has_children():
             self._send('leaks')
             self._retire('a job may have left a subprocess at its time limit')
+            kill_trees(children(os.getpid(), started[0]) - started[1])
 
     def on_tick(self, workers: list[TaskWorker]) -> None:
         with self._mutex:
@@ -120,7 +128,7 @@ class _Reporter(Watcher):
             self._send('holds', {worker.topic: {one.receipt: one.visibility for one in held[worker]} for worker in workers},
                        {worker.topic: _names(worker) for worker in workers})
         for job in [job for job in list(self._timed) if job._delivery.abandoned]:
-            self._timed.discard(job)
+            self._timed.pop(job, None)
             self._is_hung = True
             self._send('abandons', job.queue, job._delivery.receipt)
         if self._is_hung and not self.is_stopping:

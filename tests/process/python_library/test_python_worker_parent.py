@@ -94,6 +94,26 @@ def test_a_subprocess_ends_at_the_time_limit_after_a_crash_and_after_the_grace_p
         wait_until_gone(pid, program)
 
 
+def test_a_subprocess_ends_before_its_job_is_retried_although_its_process_lives_on():
+    with shop(FILES) as (app, project), project.started(*WORKER, '--concurrency', '2'):
+        neighbour, pid, spared = converting(app, project)
+        _, same_pid, program = converting(app, project, time_limit=0.2)
+        wait_until_gone(program)
+        assert pid == same_pid and not is_gone(spared)
+        os.kill(spared, signal.SIGKILL)
+        assert neighbour.wait(PATIENCE).state == 'succeeded'
+
+
+def test_a_process_that_is_slow_to_exit_from_empty_queues_is_not_replaced():
+    files = {'shop.py': FILES['shop.py'] + '''
+import threading
+if multiprocessing.parent_process():
+    threading.Thread(target=time.sleep, args=(3600,)).start()
+'''}
+    with shop(files) as (app, project), project.started(*WORKER, '--until-empty', '--grace', '0.1') as worker:
+        assert worker.wait(PATIENCE) == 0
+
+
 @traits(tier='extended')
 def test_nothing_outlives_the_command():
     files = {'shop.py': 'import signal; signal.signal(signal.SIGHUP, signal.SIG_DFL)' + FILES['shop.py']}
@@ -162,7 +182,7 @@ def test_a_crashing_job_makes_no_job_of_another_queue_a_dead_letter():
         healthy, greedy = app.remote('outlive_crashes', queue='slow').enqueue(), app.remote('crash_beside').enqueue()
         with project.started(*WORKER):
             assert (healthy.wait(4 * PATIENCE).state, greedy.wait(4 * PATIENCE).state) == ('succeeded', 'failed')
-            assert 'crash_beside\' has lost its worker, and is retried' in project.log()
+            assert project.log().count('crash_beside has lost its worker in attempt 1, and is retried') == 1
 
 
 def test_a_long_last_attempt_keeps_its_process_to_itself():
