@@ -250,6 +250,8 @@ def problems(params):
 assert problems({}) == []
 single = lambda name='clean_up', **options: {'OPTIONS': {'tasks': {f'shop.tasks.{name}': options}}}
 assert problems(single(delay=5, unique='all', nx=True)) == problems(single(cron='0 3 * * *', tz='UTC')) == []
+for rule in '@Daily', '*/15 1,3-5 2/3 JAN-mar fri-sun':
+    assert problems(single(cron=rule)) == [], rule
 for params, word in [
         ({'OPTION': {}}, 'OPTION'), ({'QUEUES': 'mail'}, 'lists'), ({'QUEUES': ['']}, 'queue'),
         *(({'OPTIONS': {name: value}}, word) for name, value, word in [
@@ -258,6 +260,7 @@ for params, word in [
         (single(retrys=5), 'retrys'), (single(retries='5'), 'retries'), (single(queue='mail'), 'queue_name'),
         (single(priority=1), 'no effect'), (single(tz='UTC'), 'no effect'), (single(nx=True), 'no effect'),
         (single(cron='0 3 * * *', tz='Berlin'), 'Berlin'), (single('charge', every=60), 'order'),
+        *((single(cron=rule), 'cron') for rule in ('0 3 * *', '60 3 * * *', '0 3 * * mo', '0 5-3 * * *', '*/0 * * * *', '@often')),
         (single('absent', retries=1), 'not an imported task')]:
     found = problems(params)
     assert len(found) == 1 and found[0].startswith('synaxis.E001') and word in found[0], (params, found)

@@ -38,6 +38,7 @@ from .._task import _LAZY, Call, Task
 from .._task_run import RunningJob, current_job
 from .._tasks import Tasks, _is_imported_again
 from .._time import milliseconds, seconds
+from ._cron import check_cron
 from ._results import CALL_HEADER, STATUS, call_in, change, finish, history_of, result_of, task_error, using_in
 
 _DJANGOS_OWN = {'queue': 'queue_name', 'priority': 'priority', 'at': 'run_after'}
@@ -91,6 +92,8 @@ class App(Tasks):
                 if not (task := _find_declared(name)):
                     raise ValueError('it has options, but is not an imported task')
                 options, given = self._register(task)._options, self._task_options.get(name, {})
+                if options.cron:
+                    check_cron(options.cron)
                 if options.cron or options.every:
                     time_zone(options.tz)
                     inspect.signature(task.func, **_LAZY).bind(*[None] * task.takes_context)
