@@ -56,7 +56,7 @@ export interface ScheduleInfo {
 }
 
 /** Returns the name of the topic that stores the schedules of `topic`, and has the same slot. */
-function storeOf(topic: string): string {
+export function storeOf(topic: string): string {
   const base = `${topic}:schedules`;
   if (!/[{}]/.test(topic)) return `${base}{${topic}}`;
   const slot = hashSlot(topic);

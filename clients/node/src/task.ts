@@ -1,14 +1,16 @@
 /** A task, and the messages that call it. */
 import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 
 import { nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
 import { ignore } from './errors';
+import { TOPIC_BYTES_MAX } from './group';
 import type { Job } from './job';
 import type { Json } from './json';
 import type { PublishOptions } from './publish';
 import type { Queue } from './queue';
-import { definitionOf, type ScheduleOptions } from './schedule';
+import { definitionOf, type ScheduleOptions, storeOf } from './schedule';
 import {
   checkHeaders, checkedOptions, DEFAULT_NAMES, headersOf, type JobOptions, payloadOf, SCHEDULE_NAMES, type Settings,
   TASK_GROUP,
@@ -225,7 +227,13 @@ export class Task<in A extends unknown[] = never, out R = unknown> {
     const { headers, payload } = this.prepare(...args);
     const options = { cron, tz, every, skipOverlap, priority, headers, payload };
     definitionOf(nonEmpty('the name of a schedule', name), options);
+    if (Buffer.byteLength(storeOf(queue)) > TOPIC_BYTES_MAX) {
+      throw new RangeError(`the name of the queue is too long for the schedule '${name}'`);
+    }
     const { schedules } = this.#app;
+    if (!isDeepStrictEqual(schedules.get(queue)?.get(name) ?? options, options)) {
+      throw new TypeError(`the queue '${queue}' has another schedule named '${name}' already`);
+    }
     schedules.set(queue, (schedules.get(queue) ?? new Map<string, ScheduleOptions>()).set(name, options));
   }
 }

@@ -8,6 +8,7 @@ import { checkResults, idOf, publishCommand, split } from './publish';
 import { exchange, request, transact } from './request';
 import { type Application, type Outgoing, outgoing, type PreparedCall } from './task';
 
+const BATCH_JOBS_MAX = 50_000; // The server must remember the IDEM of each, or a retry would store it again.
 const PIPELINE_JOBS_MAX = 4000;
 const PIPELINE_BYTES_MAX = 4 << 20;
 
@@ -26,12 +27,10 @@ function send(cluster: Cluster, part: Outgoing[], isAtomic: boolean): Promise<vo
 
 async function store(cluster: Cluster, members: Outgoing[], last: Outgoing | undefined): Promise<void> {
   const sizeOf = ({ payload }: Outgoing): number => Buffer.byteLength(payload);
-  // A transaction protects a batch against this process' death, but the server limits its size.
-  const isAtomic = last !== undefined && [...split([last, ...members], sizeOf)].length === 1;
-  const parts = isAtomic ? [[last, ...members]]
-    : [...(last ? [[last]] : []), ...split(members, sizeOf, PIPELINE_JOBS_MAX, PIPELINE_BYTES_MAX)];
+  // A batch is one transaction, so that this process's death cannot leave it incomplete.
+  const parts = last ? [[last, ...members]] : split(members, sizeOf, PIPELINE_JOBS_MAX, PIPELINE_BYTES_MAX);
   try {
-    for (const part of parts) await send(cluster, part, isAtomic);
+    for (const part of parts) await send(cluster, part, last !== undefined);
   } catch (error) {
     const stored = members.filter(({ call }) => call.id).length;
     const { id, queue = '' } = last?.call ?? {};
@@ -49,6 +48,9 @@ export async function enqueueMany(
 ): Promise<Job[] & { last: Job | undefined }> {
   checkArray('calls', calls);
   const batch = then === undefined ? undefined : randomId() + randomId();
+  if (batch && calls.length > BATCH_JOBS_MAX) {
+    throw new RangeError(`a batch has at most ${BATCH_JOBS_MAX} jobs: give each job several items`);
+  }
   const members = await Promise.all(Array.from(calls, (call) => outgoing(app, call, { batch })));
   const last = batch && then ? await outgoing(app, then, { after: { batch, count: calls.length } }) : undefined;
   if (last?.options.delay) throw new TypeError('the last step of a batch cannot have a delay');

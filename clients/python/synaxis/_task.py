@@ -14,7 +14,8 @@ from ._job import Job
 from ._outcome import RETRY_DELAY_MAX
 from ._protocol import Command, encode
 from ._queue import PAYLOAD_BYTES_MAX, _outcome_options, _publish_options
-from ._task_options import GROUP, OPTIONS_HEADER, TASK_HEADER, WORKER_OPTIONS, Options
+from ._schedule import _store_name
+from ._task_options import GROUP, OPTIONS_HEADER, QUEUE_NAME_BYTES_MAX, TASK_HEADER, WORKER_OPTIONS, Options
 from ._task_run import current_job, utf8_json
 from ._time import seconds
 
@@ -108,6 +109,8 @@ class Task(Generic[_P, _R]):
         options = self._options
         if (options.cron is None) == (options.every is None) or (options.cron is None and options.tz != self._app._defaults.tz):
             raise TypeError(f'the schedule {name!r} needs either every=, or cron= with an optional tz=')
+        if len(_store_name(encode(options.queue))) > QUEUE_NAME_BYTES_MAX:
+            raise ValueError(f'the name of the queue is too long for the schedule {name!r}')
         definition = dict(
             payload=self._payload(args, kwargs), cron=options.cron, every=options.every,
             tz=options.tz if options.cron else 'UTC', priority=options.priority, headers=self._headers(),

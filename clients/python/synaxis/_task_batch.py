@@ -13,6 +13,7 @@ from ._task_run import log
 if TYPE_CHECKING:
     from ._tasks import Tasks
 
+BATCH_JOBS_MAX = 50_000  # The server must remember the IDEM of each, or a retry would store it again.
 ROUND_JOBS_MAX = 2500
 ROUND_BYTES_MAX = 2 << 20  # This counts only the payloads.
 
@@ -24,6 +25,8 @@ class Jobs(list[Job[Any]]):
 
 def enqueue_many(app: 'Tasks', calls: list[Call], then: Call | None) -> Jobs:
     batch = random_id() if then is not None else None
+    if batch and len(calls) > BATCH_JOBS_MAX:
+        raise ValueError(f'a batch has at most {BATCH_JOBS_MAX} jobs: give each job several items')
     calls = calls if then is None else [*calls, then]
     for call in calls:
         if not (isinstance(call, Call) and call._task._app is app):
@@ -59,13 +62,13 @@ def _rounds(commands: list[Command]) -> Iterator[list[Command]]:
 
 
 def _store(app: 'Tasks', commands: list[Command], is_batch: bool) -> list[str]:
-    """Returns the jobs' IDs. A batch's rounds are transactions, so one that needs a single round is atomic."""
+    """Returns the jobs' IDs. A batch is one transaction, so that this process's death cannot leave it incomplete."""
     for queue in {str(command[1]) for command in commands}:
         app.queue(queue)
     prefix, ids = random_id(), []
     commands = [[*command[:3], 'IDEM', f'{prefix}/{index}', *command[3:]] for index, command in enumerate(commands)]
     try:
-        for part in _rounds(commands):
+        for part in [commands] if is_batch else _rounds(commands):
             replies = run(request(app.client._cluster, Kind.TRANSACTION if is_batch else Kind.PIPELINE, *part))
             for reply in replies:
                 if isinstance(reply, Error):

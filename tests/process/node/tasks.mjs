@@ -184,10 +184,11 @@ const cases = {
     await app.client.command(['QUEUE.CREATE', 'spread', 'SPREAD']);
     for (const size of [1, 1001]) {
       const calls = [...Array(size).fill(item.prepare(1)), item.options({ queue: 'spread' }).prepare(1)];
-      await assert.rejects(app.enqueueMany(calls, { then: report.prepare() }), size > 1 ? /1001 jobs .* last step is cancelled/ : /spread|group/);
+      await assert.rejects(app.enqueueMany(calls, { then: report.prepare() }), /spread|group/);
       const { waiting, ready } = await (await app.queue()).counts();
-      assert.deepEqual([waiting, ready], [0, 0]);
+      assert.deepEqual([waiting, ready, (await (await app.queue('items')).counts()).ready], [0, 0, 0]);
     }
+    await assert.rejects(batchOf(50_001), /at most 50000/);
   },
 
   async many() {
@@ -354,6 +355,8 @@ const cases = {
       return ticks.push(this.id);
     });
     note.options({ every: 100, priority: 0 }).schedule('noted', 'scheduled');
+    assert.throws(() => note.options({ every: 100, priority: 0 }).schedule('noted', 'other'), /another schedule/);
+    assert.throws(() => note.options({ every: 100, queue: 'q'.repeat(507) }).schedule('noted'), /too long/);
     await whileWorking(() => until(() => ticks.length > 1 && ran.includes('options scheduled')));
     assert.equal(await app.job(ticks[1]).result(), 2);
   },

@@ -42,6 +42,7 @@ def test_two_tasks_cannot_share_a_name():
     for kind, words, mistake in ((ValueError, 'another schedule', lambda: app.remote('b', every=1).schedule('daily')),
                                  (TypeError, 'name=', lambda: app.task(functools.partial(len, ''))),
                                  (ValueError, '1024 bytes', lambda: app.task(queue='é' * 513)),
+                                 (ValueError, 'too long', lambda: app.remote('a', queue='q' * 507, every=1).schedule('a')),
                                  (TypeError, 'not empty', lambda: app.work(['mail', '']))):
         with raises(kind, words):
             mistake()
@@ -154,8 +155,7 @@ def test_the_last_step_of_a_batch_learns_of_failures():
     with application(retries=0) as (app, _):
         invert = app.task(lambda number: 1 / number, name='invert', queue='items', result_ttl=0)
         report = app.task(lambda: [*synaxis.current_job().batch], name='report')
-        with mock.patch('synaxis._task_batch.ROUND_JOBS_MAX', 4):
-            jobs = asyncio.run(app.aenqueue_many([invert.prepare(number % 5) for number in range(10)], then=report.prepare()))
+        jobs = asyncio.run(app.aenqueue_many([invert.prepare(number % 5) for number in range(10)], then=report.prepare()))
         empty = app.enqueue_many([], then=report.prepare())
         assert len(jobs) == 10 and jobs.last.status().state == 'delayed'
         drain(app)
@@ -165,17 +165,17 @@ def test_the_last_step_of_a_batch_learns_of_failures():
                 app.enqueue_many(calls, then)
 
 
-def test_an_incomplete_batch_loses_its_last_step():
+def test_a_batch_is_stored_whole_or_not_at_all():
     with application() as (app, client):
         client.command('ACL SETUSER', 'shop', 'on', '>secret', '+@all', '~tasks*')
         app.connect(addresses(app.node), user='shop', password='secret')
         calls = [app.remote('a', queue=queue).prepare() for queue in ('tasks', 'forbidden')]
-        with raises(synaxis.Error, 'NOPERM'):
-            app.enqueue_many(calls, then=calls[0])
-        assert app.job('tasks:0:0').status().state == 'unknown'
-        with mock.patch('synaxis._task_batch.ROUND_JOBS_MAX', 2), raises(synaxis.UnknownOutcomeError, 'some of the jobs'):
-            app.enqueue_many(calls, then=calls[0])
-        assert [app.job(f'tasks:0:{offset}').status().state for offset in range(2)] == ['cancelled', 'ready']
+        for many in [], [calls[0]] * 2500, [app.remote('a').prepare('x' * 8000)] * 500:
+            with raises(synaxis.Error, 'NOPERM'):
+                app.enqueue_many([*many, *calls], then=calls[0])
+            assert app.job('tasks:0:0').status().state == 'unknown'
+        with raises(ValueError, 'at most 50000'):
+            app.enqueue_many([calls[0]] * 50_001, then=calls[0])
 
 
 def test_tasks_and_their_callers_are_tested_without_a_server():
