@@ -35,7 +35,7 @@ def _wake(future: asyncio.Future[None]) -> None:
 class _Event(Event):
     def __init__(self) -> None:
         self.is_set = False
-        self._waiters: set[asyncio.Future[None]] = set()
+        self._waiters: dict[asyncio.Future[None], None] = {}  # in the order of arrival
 
     def set(self) -> None:
         self.is_set = True
@@ -47,11 +47,11 @@ class _Event(Event):
             loop = asyncio.get_running_loop()
             waiter = loop.create_future()
             timer = loop.call_later(min(timeout, _TIMER_MAX), _wake, waiter)
-            self._waiters.add(waiter)
+            self._waiters[waiter] = None
             try:
                 await waiter
             finally:
-                self._waiters.remove(waiter)
+                del self._waiters[waiter]
                 timer.cancel()
         return self.is_set
 

@@ -23,8 +23,9 @@ RETRY_PAUSE = 0.05
 # A node that has received a large command may be too busy with it to answer a health check.
 PROCESSED_BYTES_PER_SECOND = 32 << 20
 # Tasks share a connection for each of these commands, because the server runs their repetitions concurrently.
-_SHARED_COMMANDS = frozenset({b'GET', b'SET', b'DEL', b'DELEX', b'LOCK.ACQUIRE', b'LOCK.RELEASE', b'CACHE.LEASE',
-                              b'QUEUE.PUBLISH', b'QUEUE.PUBLISHBATCH', b'QUEUE.ACK', b'QUEUE.NACK'})
+_SHARED_COMMANDS = frozenset({b'GET', b'MGET', b'SET', b'DEL', b'DELEX', b'LOCK.ACQUIRE', b'LOCK.RELEASE', b'CACHE.LEASE',
+                              b'QUEUE.PUBLISH', b'QUEUE.PUBLISHBATCH', b'QUEUE.ACK', b'QUEUE.NACK', b'QUEUE.EXTEND',
+                              b'QUEUE.DESCRIBE', b'QUEUE.CANCEL', b'QUEUE.PROMOTE'})
 
 
 class Kind(enum.Enum):
@@ -127,6 +128,12 @@ async def request_publish(cluster: Cluster, kind: Kind, head: Command, options: 
                          if_sent_once=lambda: idle.append(writer))
 
 
+def _without_transient(replies: list[Any]) -> list[Any]:
+    """Returns the replies, or raises the first transient error among them."""
+    checked(next((reply for reply in replies if isinstance(reply, TRANSIENT)), None))
+    return replies
+
+
 class _Request:
     """The attempts to execute one command or transaction."""
     waiting_since: float
@@ -167,7 +174,11 @@ class _Request:
 
     def _may_share(self) -> bool:
         """Returns True if the request is unlikely to delay those behind it on a connection."""
-        if self._name not in _SHARED_COMMANDS or self._kind not in _SINGLE_KINDS or self._size > CHUNK_BYTES:
+        if self._name not in _SHARED_COMMANDS or self._size > CHUNK_BYTES:
+            return False
+        if self._kind is Kind.PIPELINE and self._name == b'QUEUE.PUBLISH':
+            return all(self._cluster.group('topics', command[1]) == self._group for command in self._commands)
+        if self._kind not in _SINGLE_KINDS:
             return False
         if self._name == b'CACHE.LEASE':
             return len(self._commands[0]) == 2  # With options, it may be a wait or a renewal.
@@ -193,7 +204,9 @@ class _Request:
             try:
                 if self._is_shared:
                     pipeline = Pipeline.at(node, (self._name, self._group), channel.reserved())
-                    reply = await pipeline.call(self, self._pieces[0])
+                    packed = self._pieces if self._kind in _SINGLE_KINDS else [b''.join(pack([one])) for one in self._commands]
+                    replies = await pipeline.call(self, packed)
+                    reply = replies[0] if self._kind in _SINGLE_KINDS else _without_transient(replies)
                 elif self._kind in _SINGLE_KINDS:
                     connection = channel.move_to(node) or await self._connect()
                     self.sent = True
@@ -243,10 +256,7 @@ class _Request:
             replies = await self._report_replies(connection, self._on_reply)
         else:
             replies = await connection.exchange(self._pieces, len(self._commands), self.on_stall)
-        if self._kind is not Kind.PIPELINE:
-            return replies[-1]
-        checked(next((reply for reply in replies if isinstance(reply, TRANSIENT)), None))
-        return replies
+        return _without_transient(replies) if self._kind is Kind.PIPELINE else replies[-1]
 
     async def _report_replies(self, connection: Connection, on_reply: OnReply) -> list[Any]:
         replies = []

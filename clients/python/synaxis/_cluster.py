@@ -272,10 +272,17 @@ class Cluster:
         self.lock_waiters: dict[bytes, int] = {}  # the number of tasks that wait for each lock
         self.keeper: 'Keeper | None' = None
         self.reader: 'Reader | None' = None
+        self.creations: dict[str, Event] = {}  # Each is set when an attempt to create that topic ends.
         self._next_survey = now() + FIRST_SURVEY_DELAY
         self._mutex = threading.Lock()
         for node in self.nodes:
             node.begin_process()
+
+    def begin_loop(self) -> None:
+        """Forgets the requests and checks that a closed event loop may have left unfinished."""
+        self.runtime, self.creations = type(self.runtime)(), {}
+        for node in self.nodes:
+            node.next_check = -math.inf
 
     @property
     def has_connected(self) -> bool:

@@ -1,4 +1,5 @@
 """Reads the outcome of a job from its queue (docs/internals/libraries.md, "Tasks")."""
+import asyncio
 import contextlib
 import json
 import math
@@ -8,9 +9,11 @@ from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeAlias, TypeVar, cast
 
 from ._channel import Kind, request
+from ._cluster import Cluster
 from ._errors import DeniedError, JobError
 from ._json import NO_HOOKS, Codec
 from ._protocol import as_dict, decode
+from ._queue import BaseQueue
 from ._result import REMOVED, Description, is_over, result_of
 from ._runtime import run
 from ._task_options import GROUP, TASK_HEADER
@@ -92,7 +95,7 @@ class Job(Generic[_R]):
 
     def status(self) -> JobStatus:
         """Returns the job's state, with its progress, result or error."""
-        return status_from(self.id, self._with_old_record(self._describe()), self._app._codec)
+        return run(self._status(self._app._cluster()))
 
     def wait(self, timeout: Duration | None = None) -> JobStatus:
         """Returns the status once the job has ended, however it did. After `timeout`, it raises JobTimeoutError."""
@@ -107,16 +110,14 @@ class Job(Generic[_R]):
 
         A running job notices within 10 s, as in Queue.cancel(), and can commit neither its result nor its chain.
         """
-        # QUEUE.CANCEL would also delete a dead letter.
-        return not is_over(self._describe()) and self._app.client.queue(self.queue).cancel(self.id, force=force) > 0
+        return run(self._cancel(self._app._cluster(), force))
 
     def promote(self) -> bool:
         """Makes a delayed or retrying job ready now, and returns False if it was neither."""
-        return not is_over(self._describe()) and self._app.client.queue(self.queue).promote([self.id]) > 0
+        return run(self._promote(self._app._cluster()))
 
     async def astatus(self) -> JobStatus:
-        import asyncio
-        return await asyncio.to_thread(self.status)
+        return await self._status(self._app._cluster(on_loop=True))
 
     async def await_end(self, timeout: Duration | None = None) -> JobStatus:
         """Is wait() for asyncio. It occupies no thread while it waits."""
@@ -126,58 +127,54 @@ class Job(Generic[_R]):
         return cast(_R, result_of(self.id, await self._await_end(self._wait(timeout)), self._app._codec, 'CANCELLED'))
 
     async def acancel(self, *, force: bool = False) -> bool:
-        import asyncio
-        return await asyncio.to_thread(self.cancel, force=force)
+        return await self._cancel(self._app._cluster(on_loop=True), force)
 
     async def apromote(self) -> bool:
-        import asyncio
-        return await asyncio.to_thread(self.promote)
+        return await self._promote(self._app._cluster(on_loop=True))
 
     def __repr__(self) -> str:
         return f'<synaxis.Job {self.id}>'
 
-    def _describe(self, *options: str) -> Description:
-        return run(describe(self._app.client._cluster, self.queue, self.id, 'GROUP', GROUP, *options))
+    async def _status(self, cluster: Cluster) -> JobStatus:
+        return status_from(self.id, await self._with_old_record(cluster, await self._describe(cluster)), self._app._codec)
+
+    async def _cancel(self, cluster: Cluster, force: bool) -> bool:
+        # QUEUE.CANCEL would also delete a dead letter.
+        return not is_over(await self._describe(cluster)) and await BaseQueue(cluster, self.queue).cancel(self.id, force=force) > 0
+
+    async def _promote(self, cluster: Cluster) -> bool:
+        return not is_over(await self._describe(cluster)) and await BaseQueue(cluster, self.queue).promote([self.id]) > 0
+
+    async def _describe(self, cluster: Cluster, *options: str) -> Description:
+        return await describe(cluster, self.queue, self.id, 'GROUP', GROUP, *options)
 
     def _wait(self, timeout: Duration | None) -> Wait:
-        return Wait(self._app.client._cluster, self.id, math.inf if timeout is None else seconds('timeout', timeout))
+        return Wait(self._app._cluster(), self.id, math.inf if timeout is None else seconds('timeout', timeout))
 
     def _end(self, wait: Wait) -> Description:
-        return self._with_old_record(run(wait.run()), wait)
+        return run(self._with_old_record(self._app._cluster(), run(wait.run()), wait))
 
     async def _await_end(self, wait: Wait) -> Description:
         """Lets the blocking client's reader wake a task, so that one connection serves all threads and event loops."""
-        import asyncio
-
-        from ._asyncio_runtime import AsyncioRuntime
-        if wait.is_short:
-            return await asyncio.to_thread(self._end, wait)
-        loop, done = asyncio.get_running_loop(), AsyncioRuntime().event()
+        loop, cluster = asyncio.get_running_loop(), self._app._cluster(on_loop=True)
+        done = cluster.runtime.event()
 
         def wake() -> None:
             with contextlib.suppress(RuntimeError):  # The event loop has been closed.
                 loop.call_soon_threadsafe(done.set)
 
-        description = await wait.listen(done, wake)
-        if not self._may_have_old_record(description):
-            return description
-        return await asyncio.to_thread(self._with_old_record, description, wait)
+        return await self._with_old_record(cluster, await wait.peek(cluster) or await wait.listen(done, wake), wait)
 
-    def _may_have_old_record(self, description: Description) -> bool:
-        if description['state'] == b'finished':
-            return not self._is_new
-        return bool(description['state'] == b'succeeded' and description['result'] is None)
-
-    def _with_old_record(self, description: Description, wait: Wait | None = None) -> Description:
+    async def _with_old_record(self, cluster: Cluster, description: Description, wait: Wait | None = None) -> Description:
         """Adds what release 0.10.0 has stored in keys. The field `record` has the rest, for Django's backend."""
-        if not self._may_have_old_record(description):
+        state = description['state']
+        if not ((state == b'finished' and not self._is_new) or (state == b'succeeded' and description['result'] is None)):
             return description
         tagged = self.queue if re.match(r'[^{]*\{[^}]+\}', self.queue) else f'{{{self.queue}}}'
         key = f'{tagged}:task{self.id[len(self.queue):]}'
         try:
             with wait.reading() if wait else contextlib.nullcontext() as timeout:
-                stored, cancelled_at, call = run(request(self._app.client._cluster, Kind.READ,
-                                                         ['MGET', key, f'{key}:cancel', f'{key}:call'], timeout=timeout))
+                stored, cancelled_at, call = await request(cluster, Kind.READ, ['MGET', key, f'{key}:cancel', f'{key}:call'], timeout=timeout)
         except DeniedError:
             return description
         record = json.loads(stored or '{}')
@@ -186,7 +183,7 @@ class Job(Generic[_R]):
                     'headers': [b'task', record['task'].encode()], 'published': record['enqueued_at'],
                     'started': record['started_at'], 'ended': record['finished_at'], 'result_type': b'json',
                     **{name: json.dumps(record.get(name)).encode() for name in ('result', 'progress')}}
-        if cancelled_at and description['state'] == b'finished':
+        if cancelled_at and state == b'finished':
             call = json.loads(call or '{}')
             return {**description, 'state': b'cancelled', 'record': {'task': call.get('task'), 'django': call}}
         return description

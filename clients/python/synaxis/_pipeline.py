@@ -4,8 +4,8 @@ Tasks share one pipelined connection for each node, Raft group and command, beca
 command but replies in order. The requests of one turn of the event loop are written together. An idle connection
 returns to the pool, so nothing stays registered with the event loop.
 
-- Cache reads and writes, publishes, settlements, acquires and releases share connections. Renewals, extensions, waits,
-  transactions and commands above 64 KiB do not.
+- The commands that _channel.py lists share connections. Renewals, a worker's extensions, waits, transactions and
+  requests above 64 KiB do not.
 - After 0.5 s without a reply, new requests take another connection.
 - A cancelled request is not sent. If it was sent already, its reply is discarded. The connection is reset once nobody
   waits for its replies.
@@ -14,7 +14,7 @@ returns to the pool, so nothing stays registered with the event loop.
 import asyncio
 import collections
 import math
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Protocol, TypeAlias
 
 from ._cluster import Node
@@ -72,19 +72,21 @@ class Pipeline:
             pipeline = node.pipelines[key] = Pipeline(node, key, reserved)
         return pipeline
 
-    async def call(self, attempt: Attempt, command: bytes) -> Any:
-        """Returns the reply to a packed command, which may be an error reply."""
-        reply = self._loop.create_future()
+    async def call(self, attempt: Attempt, commands: Sequence[bytes]) -> list[Any]:
+        """Returns the replies to packed commands, which may be error replies."""
+        entries = [(self._loop.create_future(), attempt, command) for command in commands]
         attempt.waiting_since = now()
-        self._queued.append((reply, attempt, command))
+        self._queued += entries
         self._flush_soon()
         self._callers += 1
         try:
-            return await reply
+            return [await reply for reply, _, _ in entries]
         finally:
             self._callers -= 1
             if not self._callers and (self._in_flight or self._queued):
                 self._close()
+            for reply, _, _ in entries[1:]:
+                reply.cancel()  # This also keeps asyncio from logging an exception that was not retrieved.
 
     def close_if_idle(self) -> None:
         """Returns the connection to the pool if no request uses it."""

@@ -5,7 +5,7 @@ from typing import Any
 from ._protocol import Value, as_dict, encode
 
 SLOTS = 16384
-_KEY_COMMANDS = frozenset({b'GET', b'SET', b'DEL', b'DELEX', b'CACHE.LEASE'})
+_KEY_COMMANDS = frozenset({b'GET', b'MGET', b'SET', b'DEL', b'DELEX', b'CACHE.LEASE'})
 
 
 def service_of(command: bytes) -> str | None:

@@ -14,7 +14,7 @@ import socket
 import threading
 import time
 import weakref
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Concatenate, ParamSpec, TypeAlias, TypeVar
 
 from . import _uwsgi
@@ -97,6 +97,28 @@ class Runtime(abc.ABC):
                 run(work())
             except (Exception, SystemExit):  # A thread's failure would not have reached the caller either.
                 logging.getLogger('synaxis').exception('%s has failed', name)
+
+    async def for_each(self, items: Sequence[_T], work: Callable[[_T], Work]) -> None:
+        """Works on all items concurrently, on the last one inline. It raises the first failure once all have ended."""
+        ended = [self.event() for _ in items]
+        failures: list[Exception] = []
+
+        async def finish(index: int) -> None:
+            try:
+                await work(items[index])
+            except Exception as error:
+                failures.append(error)
+            finally:
+                ended[index].set()
+
+        for index in range(len(items) - 1):
+            self.spawn_or_run(functools.partial(finish, index), 'synaxis-each')
+        if items:
+            await finish(-1)
+        for event in ended:
+            await event.wait(math.inf)
+        if failures:
+            raise failures[0]
 
     async def dispatch(self, work: Work, name: str) -> None:
         """Starts a task in asyncio, and runs the work inline in the blocking API."""

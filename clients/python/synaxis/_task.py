@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 from ._job import Job
 from ._outcome import RETRY_DELAY_MAX
 from ._protocol import Command, encode
-from ._queue import PAYLOAD_BYTES_MAX, _outcome_options, _publish_options
+from ._queue import PAYLOAD_BYTES_MAX, BaseQueue, _outcome_options, _publish_options
+from ._runtime import run
 from ._schedule import _store_name
 from ._task_options import GROUP, OPTIONS_HEADER, QUEUE_NAME_BYTES_MAX, TASK_HEADER, WORKER_OPTIONS, Options
 from ._task_run import current_job, utf8_json
@@ -81,19 +82,11 @@ class Task(Generic[_P, _R]):
 
     def enqueue(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Job[_R]:
         """Stores a job durably, and returns it. Arguments that do not fit the function or JSON raise TypeError."""
-        options, app = self._options, self._app
-        with self._calling(self.prepare(*args, **kwargs)) as call:
-            call.id = app._capture(call) if app._captured is not None else app.queue(options.queue).publish(
-                call._payload, id=self._digest(options.id), unique=self._digest(options.unique), nx=options.nx,
-                priority=options.priority, delay=self._delay(), headers=call.headers, **self._outcome())
-        if call.id is None:
-            raise RuntimeError(f'a hook has suppressed the error that kept {self.name!r} from being enqueued')
-        return self._job(call.id)
+        return run(self._enqueue(self.prepare(*args, **kwargs), on_loop=False))
 
     async def aenqueue(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Job[_R]:
-        """Is enqueue() for asyncio. It runs on a thread, so it serves any event loop."""
-        import asyncio
-        return await asyncio.to_thread(lambda: self.enqueue(*args, **kwargs))
+        """Is enqueue() for asyncio. It serves any event loop, and concurrent calls share their round trips."""
+        return await self._enqueue(self.prepare(*args, **kwargs), on_loop=True)
 
     def chain(self, /, *args: _P.args, **kwargs: _P.kwargs) -> None:
         """Enqueues a job in one transaction with the success of the current one. The call itself sends nothing."""
@@ -120,6 +113,20 @@ class Task(Generic[_P, _R]):
 
     def __repr__(self) -> str:
         return f'<synaxis.Task {self.name!r}>'
+
+    async def _enqueue(self, prepared: Call, on_loop: bool) -> Job[_R]:
+        options, app = self._options, self._app
+        with self._calling(prepared) as call:
+            if app._captured is not None:
+                call.id = app._capture(call)
+            else:
+                await app._create(cluster := app._cluster(on_loop), options.queue)
+                call.id = await BaseQueue(cluster, options.queue).publish(
+                    call._payload, id=self._digest(options.id), unique=self._digest(options.unique), nx=options.nx,
+                    priority=options.priority, delay=self._delay(), headers=call.headers, **self._outcome())
+        if call.id is None:
+            raise RuntimeError(f'a hook has suppressed the error that kept {self.name!r} from being enqueued')
+        return self._job(call.id)
 
     @contextlib.contextmanager
     def _calling(self, prepared: Call) -> Iterator[Call]:

@@ -1,14 +1,17 @@
 """Stores many jobs in a few round trips, alone or as a batch (docs/internals/libraries.md, "Tasks")."""
+import functools
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from ._channel import Kind, request
+from ._cluster import Cluster
 from ._errors import TRANSIENT, Error, UnknownOutcomeError, with_upgrade_advice
 from ._job import Job
 from ._protocol import Command, as_dict, decode, encode, random_id
-from ._runtime import run
+from ._queue import BaseQueue
 from ._task import Call
 from ._task_run import log
+from ._wait import parse_id
 
 if TYPE_CHECKING:
     from ._tasks import Tasks
@@ -23,7 +26,7 @@ class Jobs(list[Job[Any]]):
     last: Job[Any] | None = None
 
 
-def enqueue_many(app: 'Tasks', calls: list[Call], then: Call | None) -> Jobs:
+async def enqueue_many(app: 'Tasks', calls: list[Call], then: Call | None, on_loop: bool) -> Jobs:
     batch = random_id() if then is not None else None
     if batch and len(calls) > BATCH_JOBS_MAX:
         raise ValueError(f'a batch has at most {BATCH_JOBS_MAX} jobs: give each job several items')
@@ -40,10 +43,10 @@ def enqueue_many(app: 'Tasks', calls: list[Call], then: Call | None) -> Jobs:
         ids = [app._capture(call) for call, _ in made]
     elif batch:
         *members, last = (command for _, command in made)
-        last_id, *ids = _store(app, [[*last, 'AFTER', batch, len(members)], *members], True)
+        last_id, *ids = await _store(app, app._cluster(on_loop), [[*last, 'AFTER', batch, len(members)], *members], True)
         ids.append(last_id)
     else:
-        ids = _store(app, [command for _, command in made], False)
+        ids = await _store(app, app._cluster(on_loop), [command for _, command in made], False)
     jobs = Jobs(call._task._job(id) for call, id in zip(calls, ids))
     jobs.last = jobs.pop() if batch else None
     return jobs
@@ -61,22 +64,22 @@ def _rounds(commands: list[Command]) -> Iterator[list[Command]]:
     yield from [part] if part else []
 
 
-def _store(app: 'Tasks', commands: list[Command], is_batch: bool) -> list[str]:
+async def _store(app: 'Tasks', cluster: Cluster, commands: list[Command], is_batch: bool) -> list[str]:
     """Returns the jobs' IDs. A batch is one transaction, so that this process's death cannot leave it incomplete."""
-    for queue in {str(command[1]) for command in commands}:
-        app.queue(queue)
+    missing = {str(command[1]) for command in commands} - app._created
+    await cluster.runtime.for_each([*missing], functools.partial(app._create, cluster))
     prefix, ids = random_id(), []
     commands = [[*command[:3], 'IDEM', f'{prefix}/{index}', *command[3:]] for index, command in enumerate(commands)]
     try:
         for part in [commands] if is_batch else _rounds(commands):
-            replies = run(request(app.client._cluster, Kind.TRANSACTION if is_batch else Kind.PIPELINE, *part))
+            replies = await request(cluster, Kind.TRANSACTION if is_batch else Kind.PIPELINE, *part)
             for reply in replies:
                 if isinstance(reply, Error):
                     raise reply if all(isinstance(other, Error) for other in replies) else _partial(reply)
                 ids.append(decode(as_dict(reply)['id'] if isinstance(reply, list) else reply))
     except BaseException as error:
         if is_batch and ids:
-            _cancel_last_step(app, ids[0])
+            await _cancel_last_step(cluster, ids[0])
         if isinstance(error, Error):
             is_partial = ids or (not is_batch and isinstance(error, TRANSIENT))
             raise _partial(error) if is_partial else with_upgrade_advice(error) from None
@@ -90,8 +93,8 @@ def _partial(error: Error) -> Error:
     return UnknownOutcomeError(f'some of the jobs may have been stored: {error}', error.code)
 
 
-def _cancel_last_step(app: 'Tasks', id: str) -> None:
+async def _cancel_last_step(cluster: Cluster, id: str) -> None:
     try:
-        app.client.queue(app.job(id).queue).cancel(id)
+        await BaseQueue(cluster, parse_id(id)[0]).cancel(id)
     except Error as error:
         log.error('the job %s waits for an incomplete batch until you cancel it: %s', id, error)

@@ -105,34 +105,38 @@ class RunningJob:
 
     def progress(self, value: object) -> None:
         """Stores a JSON value for Job.status(). An outage or the loss of the job drops the report without an error."""
+        run(self._progress(value, on_loop=False))
+
+    async def aprogress(self, value: object) -> None:
+        """Is progress() for an async task."""
+        await self._progress(value, on_loop=True)
+
+    def last_progress(self) -> Any:
+        """Returns the progress that was stored last, or None. Call it before progress() to resume an earlier attempt."""
+        return run(self._last_progress(on_loop=False))
+
+    async def alast_progress(self) -> Any:
+        return await self._last_progress(on_loop=True)
+
+    def __repr__(self) -> str:
+        return f'<synaxis.RunningJob {self.task} {self.id}>'
+
+    async def _progress(self, value: object, on_loop: bool) -> None:
         data, delivery = self._json(value, 'the progress'), self._delivery
         if delivery.lost or self._has_ended:
             return
         command: Command = ['QUEUE.EXTEND', self.queue, 'GROUP', GROUP, delivery.receipt, milliseconds(delivery.visibility),
                             'PROGRESS', data]
         try:
-            run(request(self._app.client._cluster, Kind.IDEMPOTENT, command, stop=lambda: delivery.lost))
+            await request(self._app._cluster(on_loop), Kind.IDEMPOTENT, command, stop=lambda: delivery.lost)
         except Error as error:
             if error.code == 'STALERECEIPT':
                 delivery.note_stale_receipt()
             elif not (may_pass(error) or isinstance(error, StoppedError)):
                 raise
 
-    async def aprogress(self, value: object) -> None:
-        """Is progress() for an async task."""
-        import asyncio
-        await asyncio.to_thread(self.progress, value)
-
-    def last_progress(self) -> Any:
-        """Returns the progress that was stored last, or None. Call it before progress() to resume an earlier attempt."""
-        return self._app.job(self.id).status().progress
-
-    async def alast_progress(self) -> Any:
-        import asyncio
-        return await asyncio.to_thread(self.last_progress)
-
-    def __repr__(self) -> str:
-        return f'<synaxis.RunningJob {self.task} {self.id}>'
+    async def _last_progress(self, on_loop: bool) -> Any:
+        return (await self._app.job(self.id)._status(self._app._cluster(on_loop))).progress
 
     def _json(self, value: object, what: str) -> bytes:
         """Returns a value as JSON, or raises a TypeError that calls it `what`."""

@@ -139,11 +139,11 @@ class Crew:
         enable_loggers()
         threads: list[threading.Thread] = []
         try:
-            for queue in self._queues:
-                self._persist(lambda: self._prepare(queue, with_schedules=not until_empty))
+            runtime = self._app._cluster().runtime
+            self._persist(lambda: run(runtime.for_each(self._queues, lambda queue: self._prepare(queue, not until_empty))))
             if not self._should_stop():
                 # A crash strikes the jobs of all queues, so a last attempt must run apart from all of them.
-                shared = Isolation(self._app.client._cluster.runtime) if len(self._queues) > 1 else None
+                shared = Isolation(runtime) if len(self._queues) > 1 else None
                 self._workers = [TaskWorker(self._app, queue, concurrency, visibility, self._should_stop, self._watcher, shared)
                                  for queue in self._queues]
             for worker in self._workers:
@@ -176,12 +176,14 @@ class Crew:
                 log.warning('the worker waits for the cluster: %s', error)
                 time.sleep(START_PAUSE)
 
-    def _prepare(self, topic: str, with_schedules: bool) -> None:
+    async def _prepare(self, topic: str, with_schedules: bool) -> None:
         queue = self._app.queue(topic)
         self._check(topic)
         for (its_topic, name), definition in self._app._schedules.items():
             if with_schedules and its_topic == topic:
-                self._schedules.append(queue.schedule(self._app._schedule_name(topic, name), **definition))
+                self._schedules.append(schedule := queue.schedule(self._app._schedule_name(topic, name), **definition))
+                if self._is_done:  # An interrupted run() may have stopped the others already.
+                    schedule.stop()
 
     def _check(self, topic: str) -> None:
         """Raises an error if the cluster keeps no outcomes, and warns if the topic overrules the tasks' retries."""

@@ -1,4 +1,5 @@
 """The registry of an application's tasks. docs/tasks.md describes its use."""
+import asyncio
 import contextlib
 import functools
 import inspect
@@ -6,16 +7,20 @@ import itertools
 import os
 import sys
 import threading
+import weakref
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from pathlib import Path
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar, cast, overload
 
+from ._asyncio_runtime import AsyncioRuntime
 from ._blocking import Client, Queue, connect
+from ._channel import Kind, request
 from ._cluster import Cluster
 from ._endpoint import endpoints
 from ._errors import Error
 from ._job import Job
 from ._json import NO_HOOKS, Codec
+from ._process import this_process
 from ._protocol import Command, as_dict, decode
 from ._queue import BaseQueue
 from ._runtime import BlockingRuntime, run
@@ -26,7 +31,7 @@ from ._task_batch import Jobs, enqueue_many
 from ._task_options import GROUP, TASK_HEADER, Options
 from ._task_run import RunningJob
 from ._task_worker import Crew, Watcher
-from ._time import Duration
+from ._time import Duration, now
 
 _P = ParamSpec('_P')
 _R = TypeVar('_R')
@@ -95,6 +100,7 @@ class Tasks:
         self._run_hooks: list[Callable[[RunningJob], _Manager]] = []
         self._failure_hooks: list[Callable[[RunningJob, BaseException], Any]] = []
         self._clients: dict[None, Client] = {}  # Threads agree on one client through setdefault().
+        self._loops: dict[weakref.ref[asyncio.AbstractEventLoop], Cluster] = {}
         self._captured: list[Call] | None = None  # testing.captured() sets this.
         self._codec = NO_HOOKS
         self.connect(nodes, **connection)
@@ -111,6 +117,9 @@ class Tasks:
         self._created: set[str] = set()
         if client := self._clients.pop(None, None):
             client.close()
+        with this_process().mutex:
+            while self._loops:
+                self._loops.popitem()[1].close()
 
     @property
     def client(self) -> Client:
@@ -177,11 +186,10 @@ class Tasks:
         With `then`, the calls are a batch: that call runs once after all have ended in any way, and `last` of the list
         is its job. After UnknownOutcomeError, some of the jobs may run, but never the last step of an incomplete batch.
         """
-        return enqueue_many(self, [*calls], then)
+        return run(enqueue_many(self, [*calls], then, on_loop=False))
 
     async def aenqueue_many(self, calls: Iterable[Call], then: Call | None = None) -> Jobs:
-        import asyncio
-        return await asyncio.to_thread(self.enqueue_many, [*calls], then)
+        return await enqueue_many(self, [*calls], then, on_loop=True)
 
     def job(self, id: str) -> Job[Any]:
         """Returns the job with this ID, without contacting the cluster."""
@@ -189,11 +197,9 @@ class Tasks:
 
     def queue(self, name: str | None = None) -> Queue:
         """Creates a missing queue as tasks need it, and returns it. Its default consumer group is 'tasks'."""
-        topic, client, created = self._defaults.queue if name is None else name, self.client, self._created
-        if topic not in created:
-            _create_topic(client, self._defaults.changed(queue=topic).queue)
-            created.add(topic)
-        return _TaskQueue(client._cluster, topic)
+        topic, cluster = self._defaults.queue if name is None else name, self._cluster()
+        run(self._create(cluster, topic))
+        return _TaskQueue(cluster, topic)
 
     def around_enqueue(self, hook: _EnqueueHook) -> _EnqueueHook:
         """Adds a generator, or a function that returns a context manager, around each call that is enqueued."""
@@ -229,6 +235,40 @@ class Tasks:
         stop = stop or threading.Event()
         with set_on_signal(stop) if handles_signals else contextlib.nullcontext():
             Crew(self, self._queues(queues), stop.is_set, Watcher()).run(concurrency, visibility, until_empty)
+
+    def _cluster(self, on_loop: bool = False) -> Cluster:
+        """Returns the connections of all threads, or of the running event loop. A new loop takes those of a closed one."""
+        if not on_loop:
+            return self.client._cluster
+        with this_process().mutex:
+            if (key := weakref.ref(asyncio.get_running_loop())) not in self._loops:
+                if unused := next((other for other in self._loops if not (loop := other()) or loop.is_closed()), None):
+                    self._loops.setdefault(key, self._loops.pop(unused)).begin_loop()
+                else:
+                    model = self.client._cluster
+                    self._loops[key] = Cluster([node.endpoint for node in model.nodes], model.timeout, AsyncioRuntime(), self._codec)
+            return self._loops[key]
+
+    async def _create(self, cluster: Cluster, topic: str) -> None:
+        """Creates a topic at its first use. Concurrent callers wait for the first, and try themselves if that fails."""
+        if topic in (created := self._created):
+            return
+        command: Command = ['QUEUE.CREATE', self._defaults.changed(queue=topic).queue, *_TOPIC_OPTIONS]
+        cluster.enter()
+        deadline, ended = now() + cluster.timeout, cluster.runtime.event()
+        try:
+            if (first := cluster.creations.setdefault(topic, ended)) is not ended:
+                await first.wait(cluster.timeout)
+            if topic not in created:
+                await request(cluster, Kind.IDEMPOTENT, command, timeout=deadline - now())
+                created.add(topic)
+        except Error as error:
+            if error.code not in ('TOPICEXISTS', 'NOPERM'):  # The user may be allowed only to use the topic.
+                raise
+            created.add(topic)
+        finally:
+            cluster.creations.pop(topic, None)
+            ended.set()
 
     def _queues(self, given: Iterable[str] | None) -> list[str]:
         """Returns the topics that a worker serves."""
@@ -283,12 +323,3 @@ def _is_imported_again(*functions: Any) -> bool:
     first, second = (getattr(inspect.unwrap(function), '__code__', None) for function in functions)
     return bool(first and second and first is not second and first == second and functions[1].__qualname__.isidentifier()
                 and os.path.isfile(first.co_filename) and os.path.realpath(first.co_filename) == os.path.realpath(second.co_filename))
-
-
-def _create_topic(client: Client, topic: str) -> None:
-    """Creates a topic, unless it exists or the user may only use it."""
-    try:
-        client.command('QUEUE.CREATE', topic, *_TOPIC_OPTIONS, idempotent=True)
-    except Error as error:
-        if error.code not in ('TOPICEXISTS', 'NOPERM'):
-            raise

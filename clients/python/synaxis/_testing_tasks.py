@@ -38,10 +38,10 @@ class _TestJob(RunningJob):
     def stopping(self) -> bool:
         return self._is_stopping
 
-    def progress(self, value: object) -> None:
+    async def _progress(self, value: object, on_loop: bool) -> None:
         self._reports.append(self._app._codec.restored(json.loads(self._json(value, 'the progress'))))
 
-    def last_progress(self) -> Any:
+    async def _last_progress(self, on_loop: bool) -> Any:
         return self._reports[-1] if self._reports else None
 
     def _await(self, work: Awaitable[object], delivery: Delivery) -> object:

@@ -59,21 +59,27 @@ class Wait:
 
     def __init__(self, cluster: Cluster, id: str, timeout: float, may_be_over: bool = True) -> None:
         self.topic, self.id = parse_id(id)
-        self.is_short = may_be_over and timeout < READ_TIME
+        self._is_short = may_be_over and timeout < READ_TIME
         self.end: Description | Error | None = None
         self._cluster = cluster
         self._deadline, self._reads_until = now() + timeout, now() + max(timeout, READ_TIME)
 
     async def run(self) -> Description:
         """Returns the description of the message once it is over, or raises JobTimeoutError."""
-        if self.is_short:
-            with self.reading() as timeout:
-                if is_over(description := await describe(self._cluster, self.topic, self.id, timeout=timeout)):
-                    return description
+        if description := await self.peek(self._cluster):
+            return description
         done = self._cluster.runtime.event()
         description = await self.listen(done, done.set)
         await self._cluster.runtime.wait_to_resume()
         return description
+
+    async def peek(self, cluster: Cluster) -> Description | None:
+        """Returns the description if the wait is too short for the reader, and the message is over already."""
+        if self._is_short:
+            with self.reading() as timeout:
+                if is_over(description := await describe(cluster, self.topic, self.id, timeout=timeout)):
+                    return description
+        return None
 
     async def listen(self, done: Event, wake: Callable[[], None]) -> Description:
         """Waits for `done`, which may belong to another runtime. The client's reader sets it by calling `wake`."""

@@ -58,11 +58,12 @@ def clean_up():
     return {1}
 '''
 STORY = '''
-import asyncio, contextlib, datetime, functools, json, subprocess, sys, unittest, django
+import asyncio, contextlib, datetime, functools, json, subprocess, sys, unittest.mock, django
 django.setup()
-from django.db import transaction
+from django.db import connection, transaction
 from django.tasks import default_task_backend as backend
 from django.tasks.exceptions import TaskResultDoesNotExist, TaskResultMismatch
+from django.tasks.signals import task_enqueued
 from django.utils import timezone
 from shop.tasks import Declined, charge, clean_up, send_receipt
 raises = unittest.TestCase().assertRaises
@@ -118,6 +119,15 @@ assert [(result.status, result.args) for result in old] == [('SUCCESSFUL', [4]),
 for id in 'mail:0:2', 'other:0:0', 'nonsense':
     with raises(TaskResultDoesNotExist):
         backend.get_result(id)
+async def at_once(count):
+    def query(**_):
+        connection.ensure_connection()  # Django refuses this on an event loop.
+    task_enqueued.connect(query)
+    results = await asyncio.gather(*(charge.aenqueue(order, amount=1) for order in range(count)))
+    results += await backend.aenqueue_many(charge.prepare(count, amount=1) for _ in [0] if not query())
+    return await asyncio.gather(*(charge.aget_result(result.id) for result in results))
+with unittest.mock.patch.object(backend.app.client._cluster, 'closed', True):  # The calls must not need the threads' connections.
+    assert [result.args for result in asyncio.run(at_once(50))] == [[order] for order in range(51)]
 backend.app.remote('other', every=60).schedule('other')
 assert {name: its['tz'] for (_, name), its in backend.app._schedules.items()} == {'shop.tasks.clean_up': 'Europe/Berlin', 'other': 'UTC'}
 '''

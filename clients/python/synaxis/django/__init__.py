@@ -11,11 +11,12 @@ from django.core import checks
 from django.tasks import Task as DjangoTask
 from django.tasks import TaskResult, task_backends
 from django.tasks.backends.base import BaseTaskBackend
-from django.tasks.exceptions import TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
 
 from .._job import JobStatus
+from .._runtime import run
 from .._task import Call
+from .._task_batch import Jobs
 from .._tasks import Tasks
 from ._app import App, declare, declared
 
@@ -95,15 +96,18 @@ class Backend(BaseTaskBackend):
         call = self.prepare(task, *args, **kwargs)
         return self._announce(call._task.enqueue(*call.args, **call.kwargs).id, call)
 
+    async def aenqueue(self, task: DjangoTask, args: Iterable[Any], kwargs: Mapping[str, Any]) -> TaskResult:
+        """Stores the job on the event loop. Only the signal's receivers, which may use the database, run on a thread."""
+        call = self.prepare(task, *args, **kwargs)
+        return await sync_to_async(self._announce)((await call._task.aenqueue(*call.args, **call.kwargs)).id, call)
+
     def enqueue_many(self, calls: Iterable[Call], then: Call | None = None) -> Results:
         """Is Tasks.enqueue_many() with Django's results and signals."""
-        jobs = self.app.enqueue_many(calls := [*calls], then)
-        results = Results(self._announce(job.id, call) for job, call in zip(jobs, calls))
-        results.last = self._announce(jobs.last.id, then) if jobs.last and then else None
-        return results
+        return self._announce_many(self.app.enqueue_many(calls := [*calls], then), calls, then)
 
     async def aenqueue_many(self, calls: Iterable[Call], then: Call | None = None) -> Any:
-        return await sync_to_async(self.enqueue_many)(calls, then)
+        calls = await sync_to_async(list)(calls)  # A generator may read the database.
+        return await sync_to_async(self._announce_many)(await self.app.aenqueue_many(calls, then), calls, then)
 
     def chain(self, task: DjangoTask, /, *args: Any, **kwargs: Any) -> None:
         """Enqueues a task in one transaction with the success of the current one, as synaxis.Task.chain() does."""
@@ -112,9 +116,15 @@ class Backend(BaseTaskBackend):
 
     def get_result(self, result_id: str) -> TaskResult:
         """Raises TaskResultDoesNotExist also for a job that was purged, or whose outcome has expired. A cancelled job has failed."""
-        if not (result := self.app.stored_result(str(result_id))):
-            raise TaskResultDoesNotExist(result_id)
-        return result
+        return run(self.app.stored_result(str(result_id), on_loop=False))
+
+    async def aget_result(self, result_id: str) -> TaskResult:
+        return await self.app.stored_result(str(result_id), on_loop=True)
+
+    def _announce_many(self, jobs: Jobs, calls: Iterable[Call], then: Call | None) -> Results:
+        results = Results(self._announce(job.id, call) for job, call in zip(jobs, calls))
+        results.last = self._announce(jobs.last.id, then) if jobs.last and then else None
+        return results
 
     def _announce(self, id: str, call: Call) -> TaskResult:
         result = self.app.result_of(call, JobStatus(id, 'ready', 0), {})

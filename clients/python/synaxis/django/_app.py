@@ -20,19 +20,22 @@ from django.db import close_old_connections, connections, reset_queries
 from django.tasks import DEFAULT_TASK_QUEUE_NAME, TaskContext, TaskResult, TaskResultStatus
 from django.tasks import Task as DjangoTask
 from django.tasks.backends.base import BaseTaskBackend
-from django.tasks.exceptions import InvalidTask
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.tasks.signals import task_finished, task_started
 from django.urls import set_script_prefix
 from django.utils.json import normalize_json
 from django.utils.module_loading import autodiscover_modules
 from django.utils.timezone import now as local_now
 
+from .._channel import Kind, request
+from .._cluster import Cluster
 from .._endpoint import _parse_nodes
 from .._errors import DeniedError, Error
 from .._handling import time_limit_error
 from .._job import JobStatus, status_from, to_datetime
 from .._outcome import Postpone, decisive
 from .._process import this_process
+from .._runtime import run
 from .._schedule import time_zone
 from .._task import _LAZY, Call, Task
 from .._task_run import RunningJob, current_job
@@ -115,20 +118,21 @@ class App(Tasks):
         return result_of(_find_declared(call.task), self._alias, status, history, {
             'args': call.args, 'kwargs': call.kwargs, 'using': using_in(call.headers), 'worker': worker})
 
-    def stored_result(self, id: str) -> TaskResult | None:
+    async def stored_result(self, id: str, on_loop: bool) -> TaskResult:
         try:
             job = self.job(id)
         except ValueError:
-            return None
-        description = job._with_old_record(job._describe('PAYLOAD'))
+            raise TaskResultDoesNotExist(id) from None
+        cluster = self._cluster(on_loop)
+        description = await job._with_old_record(cluster, await job._describe(cluster, 'PAYLOAD'))
         status, call = status_from(job.id, description, self._codec), call_in(description, self._codec)
         if not (status.state in STATUS and 'args' in call):
-            return None
+            raise TaskResultDoesNotExist(id)
         if not self._find(call['task']):
-            self._discover()
+            await sync_to_async(self._discover)() if on_loop else self._discover()  # An import may use the database.
         if not ((known := self._find(call['task'])) and (task := _find_declared(known.name))):
-            return None
-        return result_of(task, self._alias, status, self._history(id) if status.attempts > 1 or status.error else {}, call)
+            raise TaskResultDoesNotExist(id)
+        return result_of(task, self._alias, status, await self._history(cluster, id) if status.attempts > 1 or status.error else {}, call)
 
     def _discover(self) -> None:
         autodiscover_modules('tasks')
@@ -192,9 +196,9 @@ class App(Tasks):
             close_old_connections()
             close_caches()
 
-    def _history(self, id: str) -> Any:
+    async def _history(self, cluster: Cluster, id: str) -> Any:
         with contextlib.suppress(DeniedError):
-            return json.loads(self.client.command('GET', f'{id}:attempts', idempotent=True) or '{}')
+            return json.loads(await request(cluster, Kind.READ, ['GET', f'{id}:attempts']) or '{}')
         return {}
 
     def _keep_history(self, job: RunningJob, result: TaskResult, pause: float = 0) -> None:
@@ -212,7 +216,7 @@ class App(Tasks):
             with contextlib.suppress(Error):
                 stored = self.job(job.id).status()
                 status = dataclasses.replace(status, started_at=stored.started_at or now, error=stored.error)
-                history = self._history(job.id)
+                history = run(self._history(self._cluster(), job.id))
         return self.result_of(job, status, history, f'{socket.gethostname()}/{os.getpid()}')
 
     def _execute(self, task: DjangoTask, /, *args: Any, **kwargs: Any) -> Any:
