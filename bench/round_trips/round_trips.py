@@ -39,6 +39,7 @@ from support import node_library  # noqa: E402
 LOADS = {'1': (1, 32), '100': (100, 32), '1000': (1000, 32), '1x512k': (1, 512 << 10), '100x64k': (100, 64 << 10)}
 WORST_RATIO = 25  # Counting stops at this multiple of the minimum.
 TIMEOUT_SECONDS = 60
+GATEWAY = 3  # The servers before it are the nodes.
 SETTINGS = {'GROUPS': 1, 'ELECTION_TIMEOUT_MIN': 4000, 'ELECTION_TIMEOUT_MAX': 6000, 'HEARTBEAT_INTERVAL': 1000,
             'REQUEST_TIMEOUT': 30000, 'GATEWAY_SECRET': 'a-gateway-secret-of-32-bytes-for-the-benchmark'}
 
@@ -93,17 +94,16 @@ class Bench:
     def __init__(self, stack: contextlib.ExitStack) -> None:
         self.stack, self.proxy, self.serial = stack, StepProxy(), itertools.count()
         self.folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=os.environ.get('BENCH_TMP', '/dev/shm'))))
-        self.clients: dict[tuple[str, str], subprocess.Popen[str]] = {}
+        self.clients: dict[tuple[str, int], subprocess.Popen[str]] = {}
         ports = iter(free_ports(12))
         peer, resp_port, http = ([next(ports) for _ in range(4)] for _ in range(3))
         self.members = ','.join(f'n{n}@127.0.0.1:{self.proxy.route("nodes", peer[n])}' for n in range(3))
         self.pids = [self.serve('server', NODE_ID=f'n{n}', PEER_PORT=peer[n], RESP_PORT=resp_port[n], NODE_PORT=http[n],
                                 DATA_DIR=self.folder / f'n{n}') for n in range(3)]
-        self.pids.append(self.serve('gateway', RESP_PORT=resp_port[3], NODE_PORT=http[3]))
-        leader = [self.wait_for_leader(port) for port in resp_port][-1]
-        self.admin = resp.Client(resp_port[leader], proto=3, timeout=TIMEOUT_SECONDS)
-        self.ports = {path: [str(self.proxy.route('client', port[n])) for port in (resp_port, http)]
-                      for path, n in (('node', leader), ('gateway', 3))}
+        self.pids.append(self.serve('gateway', RESP_PORT=resp_port[GATEWAY], NODE_PORT=http[GATEWAY]))
+        self.admins = [self.connect(port) for port in resp_port]
+        self.ports = [[str(self.proxy.route('client', port[n])) for port in (resp_port, http)] for n in range(4)]
+        self.leader = 0
 
     def spawn(self, command: Sequence[object], **options: Any) -> 'subprocess.Popen[str]':
         process = self.stack.enter_context(subprocess.Popen(list(map(str, command)), text=True, **options))
@@ -116,22 +116,31 @@ class Bench:
             environment = {f'SYNAXIS_{name}': str(value) for name, value in settings.items()}
             return self.spawn([measured.path(), role], env=environment, stdout=log, stderr=log).pid
 
-    def wait_for_leader(self, port: int) -> int:
+    def connect(self, port: int) -> resp.Client:
+        """Waits until a server accepts writes, and returns a connection without the proxy."""
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while time.monotonic() < deadline:
             with contextlib.suppress(OSError, resp.RespError), resp.Client(port, proto=3) as client:
                 client.cmd('SET', 'ready', 1)
-                return int(resp.text(client.cmd('CLUSTER.GROUPS'))[0]['leader'][1:])
+                return resp.Client(port, proto=3, timeout=TIMEOUT_SECONDS)
             time.sleep(0.2)
         sys.exit(f'bench: the cluster has not started:\n{(self.folder / "log").read_text()[-2000:]}')
 
     def pipeline(self, commands: Sequence[Sequence[object]]) -> list[Any]:
-        self.admin.send(b''.join(resp.encode(*command) for command in commands))
-        replies = [resp.text(self.admin.read()) for _ in commands]
+        admin = self.admins[self.leader]
+        admin.send(b''.join(resp.encode(*command) for command in commands))
+        replies = [resp.text(admin.read()) for _ in commands]
         for reply in replies:
             if isinstance(reply, resp.RespError):
                 raise reply
         return replies
+
+    def follow_leader(self) -> bool:
+        """Looks up the leader, which moves to its preferred node after the start, and returns true if it has changed."""
+        before = self.leader
+        self.pipeline([('SET', 'ready', 1)])
+        self.leader = int(self.pipeline([['CLUSTER.GROUPS']])[0][0]['leader'][1:])
+        return self.leader != before
 
     def prepare(self, row: Row, topic: str, count: int, size: int) -> dict[str, Any]:
         """Stores what a row is given, and returns the request for its client."""
@@ -159,14 +168,18 @@ class Bench:
                 self.pipeline([('QUEUE.ACK', *where, receipt, 'RESULT', f'"{value}"', 'TYPE', 'json') for receipt in receipts])
         return {'calls': row.calls, 'each': row.each, 'topic': topic, 'keys': keys, 'ids': ids, 'size': size}
 
+    def server_of(self, row: Row) -> int:
+        return self.leader if row.path == 'node' else GATEWAY
+
     def client(self, row: Row) -> 'subprocess.Popen[str]':
-        if (row.interface, row.path) not in self.clients:
+        server = self.server_of(row)
+        if (row.interface, server) not in self.clients:
             command = (['node', HERE / 'client.mjs', node_library.build()] if row.interface == 'node' else
                        [sys.executable, HERE / 'client.py', row.interface])
-            self.clients[row.interface, row.path] = self.spawn(
-                [*command, *self.ports[row.path]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=self.folder,
+            self.clients[row.interface, server] = self.spawn(
+                [*command, *self.ports[server]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=self.folder,
                 env={**os.environ, 'PYTHONPATH': f'{ROOT}/clients/python:{ROOT}/tests/process'})
-        return self.clients[row.interface, row.path]
+        return self.clients[row.interface, server]
 
     def run(self, row: Row, request: dict[str, Any], link: str, limit: int) -> int:
         """Has the row's client carry out a request, and returns its round trips on one kind of link."""
@@ -186,7 +199,7 @@ class Bench:
         pids = [*self.pids, *{int(answers.readline()), client.pid}]
         count = self.proxy.count(link, start, ended, limit)
         if not select.select([answers], [], [], max(0, deadline - time.monotonic()))[0]:
-            self.clients.pop((row.interface, row.path)).kill()
+            self.clients.pop((row.interface, self.server_of(row))).kill()
             raise TimeoutError(f'no end within {TIMEOUT_SECONDS} s')
         if (answer := answers.readline().strip()) != 'done':
             raise ValueError(answer)
@@ -194,13 +207,14 @@ class Bench:
 
     def measure(self, row: Row) -> dict[str, int]:
         """Returns a row's round trips and commits. A first call opens the connections, and is not counted."""
+        self.follow_leader()
         topic = f't{next(self.serial)}'
         self.pipeline([('QUEUE.CREATE', topic, 'MAXDELIVER', 0)])
         self.run(row, self.prepare(row, topic, *LOADS['1']), 'client', 0)
         counts = {link: self.run(row, self.prepare(row, topic, *LOADS[row.load]), link, WORST_RATIO * max(least, 1))
                   for link, least in row.minimum.items()}
         self.pipeline([('QUEUE.DELETE', topic)])
-        return counts
+        return self.measure(row) if self.follow_leader() else counts
 
 
 def main() -> int:
