@@ -52,6 +52,7 @@ sim_files = files(
   'replies/job_reports.c',
   'replies/limits_scenario.c',
   'replies/lock_scenarios.c',
+  'replies/mixed_scenario.c',
   'replies/outage_scenarios.c',
   'replies/outcome_scenario.c',
   'replies/pipeline_scenarios.c',

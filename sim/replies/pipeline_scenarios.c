@@ -47,9 +47,7 @@ static void delay_link(struct sim *s, uint32_t from, uint32_t to, uint64_t us)
     }
 }
 
-/* Delays what one member receives, so that it keeps its cached copies while the others commit. A run with faults
- * sometimes isolates the member for long enough that it loses its leases and leaderships. */
-static void delay_member(struct episode *e)
+void episode_delay_member(struct episode *e)
 {
     struct sim *s = e->sim;
     uint32_t member = e->connections[episode_draw(e, EPISODE_CONNECTIONS)].client->node;
@@ -170,7 +168,7 @@ static void send_pipeline(struct release_run *r)
     bool pauses = episode_draw(e, 2);
     for (uint32_t i = 0; i <= count; i++) {
         if (i == delayed_at) {
-            delay_member(e);
+            episode_delay_member(e);
         }
         if (i < count) {
             send_write(r);

@@ -40,8 +40,9 @@ static const struct sim_scenario LIMITS = {"limits", scenario_limits};
 static const struct sim_scenario OUTCOMES = {"outcomes", scenario_outcomes};
 static const struct sim_scenario RELEASE_ORDER = {"release-order", scenario_release_order};
 static const struct sim_scenario READ_ORDER = {"read-order", scenario_read_order};
-static const struct sim_scenario *const ON_REQUEST[] = {&GREEDY,   &JOBS,          &LIMITS,
-                                                        &OUTCOMES, &RELEASE_ORDER, &READ_ORDER};
+static const struct sim_scenario MIXED_ORDER = {"mixed-order", scenario_mixed_order};
+static const struct sim_scenario *const ON_REQUEST[] = {&GREEDY,        &JOBS,       &LIMITS,     &OUTCOMES,
+                                                        &RELEASE_ORDER, &READ_ORDER, &MIXED_ORDER};
 
 static const struct staged_scenario {
     struct sim_scenario scenario;
@@ -159,7 +160,8 @@ void replies_bounds(struct sim *s)
         s->bounds.max[BOUND_IDEM_MS] = LIMIT_IDEM_MS;
     }
     /* A pipeline's order is most at risk when batches postpone some of their commands. */
-    if ((s->o.scenario == &RELEASE_ORDER || s->o.scenario == &READ_ORDER) && !s->o.ample && s->o.seed % 3 != 0) {
+    if ((s->o.scenario == &RELEASE_ORDER || s->o.scenario == &READ_ORDER || s->o.scenario == &MIXED_ORDER) &&
+        !s->o.ample && s->o.seed % 3 != 0) {
         s->bounds.max[BOUND_CLIENT_REPLY_BYTES] = 1 + hash_u64(s->o.seed) % FEW_REPLY_BYTES;
     }
     if (replies_are_staged(&s->o)) {

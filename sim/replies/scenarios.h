@@ -43,6 +43,11 @@ void scenario_stream_groups(struct episode *e);
 void scenario_release_order(struct episode *e);
 /* Keeps several reads of a growing counter in flight on one connection. */
 void scenario_read_order(struct episode *e);
+/* Pipelines commands on keys, a lock and a topic, and transactions, while the topic is replaced. */
+void scenario_mixed_order(struct episode *e);
+/* Delays what one member receives, so that it keeps its cached copies while the others commit. A run with faults
+ * sometimes isolates the member for long enough that it loses its leases and leaderships. */
+void episode_delay_member(struct episode *e);
 
 /* Lets one database exhaust a resource while two others work. A run has only one such episode. */
 void scenario_greedy(struct episode *e);

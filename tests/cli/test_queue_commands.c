@@ -369,7 +369,7 @@ static void what_makes_no_sense_is_refused(void **state)
     struct broker *b = broker();
     static const char *const wrong[] = {"queue publish t x --key-sep ,", "queue publish t x -f /dev/null", "queue publish t --id 7",
                                         "queue publish t x --header none", "queue publish t --key a --key-sep ,", "queue consume t",
-                                        "queue lag t", "queue alter t", "queue create t --ordered both", "queue seek t --group g"};
+                                        "queue alter t", "queue create t --ordered both", "queue seek t --group g"};
     for (uint32_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         run(b, wrong[i], CLI_USAGE);
     }

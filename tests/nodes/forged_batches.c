@@ -434,7 +434,7 @@ static void forge_reply(struct one_node *o, const struct peer_forward *f, struct
     struct buf results = {0}, grants = {0}, out = {0};
     struct batch b;
     bool valid = batch_decode_head(slice_of(f->payload.ptr + 1, f->payload.len - 1), &b) &&
-                 batch_units_are_valid(&b, version_limits(CLUSTER_VERSION_NEWEST));
+                 batch_units_are_valid(&b, CLUSTER_VERSION_NEWEST);
     syn_assert(valid);
     struct reader units = reader_of(b.units);
     for (struct unit u; batch_next_unit(&units, &u);) {

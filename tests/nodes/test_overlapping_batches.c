@@ -197,7 +197,7 @@ static void test_only_a_release_behind_an_unanswered_write_raises_the_barrier(vo
     start(four_start_raft());
     assert_true(release_raises_barrier("SET k v", "+OK\r\n:1\r\n"));
     assert_false(release_raises_barrier("HLEN h", ":2\r\n:1\r\n"));
-    assert_false(release_raises_barrier("SET k v\r\nHLEN h", "+OK\r\n:2\r\n:1\r\n"));
+    assert_true(release_raises_barrier("SET k v\r\nHLEN h", "+OK\r\n:2\r\n:1\r\n"));
     assert_false(release_raises_barrier("RPOP absent", "$-1\r\n:1\r\n"));
 }
 

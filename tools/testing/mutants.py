@@ -170,6 +170,7 @@ WHAT = {
     'ENGINE_UNDECLARED': 'the copies of keys that a script did not declare stay valid',
     'ENGINE_WATCH': 'a transaction runs although a watched key has changed',
     'RELEASE_BARRIER': 'the next holder of a lock reads old copies of what was written before its pipelined release',
+    'MIXED_NO_TOPIC': 'the later commands of a pipeline overtake one that is retried because its topic was replaced',
     'RELEASE_OVERTAKE': 'a pipelined release does not wait for the write before it',
     'COLLECTION_RANDOM': 'each replica chooses the members of SPOP by itself',
     'POP_ASLEEP': 'a push does not wake the clients that wait for its list',

@@ -48,6 +48,8 @@ SEEDS = {
     'simulator-outcomes-upgrade':  ('--scenario outcomes --seconds 20 --on op_upgrade', (0, 0, 0, 40, 2, 1000)),
     'simulator-release-order':     ('--scenario release-order --seconds 8', (0, 0, 6, 200, 4, 4000)),
     'simulator-release-gateways':  ('--scenario release-order --seconds 8 --gateways', (0, 0, 2, 60, 2, 1000)),
+    'simulator-mixed-order':       ('--scenario mixed-order --seconds 8', (0, 3, 9, 200, 4, 4000)),
+    'simulator-mixed-gateways':    ('--scenario mixed-order --seconds 8 --gateways', (0, 0, 3, 60, 2, 1000)),
     'simulator-read-order':        ('--scenario read-order --seconds 4', (0, 0, 3, 60, 2, 1000)),
     'simulator-greedy':            ('--scenario greedy',               (0, 3, 8, 132, 4, 4000)),
     'simulator-greedy-pbft':       ('--scenario greedy --consensus pbft', (0, 1, 3, 44, 2, 1000)),

@@ -60,6 +60,8 @@ struct call {
     bool more_input;
     /* True if the handler of a TRAIT_TAKES_TURN command has chosen the engine (call_take_turn). */
     bool joins_engine;
+    /* True if the command's request is to travel with the engine's commands of its connection (command.may_join). */
+    bool is_joined;
     /* Set before call_take_turn() if the command need not wait for earlier ones with CMD_SKIPS_BLOCKED. */
     bool overlaps_settlements;
     /* If true, the command is not consumed. It is parsed and run again when the connection is resumed. */
@@ -94,6 +96,9 @@ bool command_execute(struct call *c);
 
 /* Calls the command's handler. In a database other than 0, the handler sees names with the database prefix added. */
 void call_run(struct call *c);
+
+/* Calls command.may_join, with the names that the handler would see. */
+bool call_may_join(struct call *c);
 
 /* Sets door_slot.write_bytes, as call_run() does for a write. */
 void call_note_write_bytes(const struct call *c);
@@ -142,7 +147,7 @@ struct request *call_request(struct call *c, uint32_t group, enum request_kind k
 
 /* Takes ownership of the request, submits it and sets c->later. Its reply fills the call's reply slot, possibly before
  * this function returns. If the client disconnects first, the request is cancelled. Inside EXEC, the request is added
- * to the transaction instead. */
+ * to the transaction instead, and that of a joined call to its connection's queue. */
 void call_submit(struct call *c, struct request *r);
 
 /* Makes the command run alone: no later command of the connection begins until this one is answered. Returns false, and

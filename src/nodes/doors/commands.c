@@ -12,7 +12,8 @@
 #include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/doors/connections/spare_connections.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
-#include "nodes/doors/transactions/multi.h"
+#include "nodes/doors/transactions/transaction.h"
+#include "nodes/service_calls.h"
 #include "nodes/doors/sentinel/sentinel_port.h"
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/doors/connections/strict_redis.h"
@@ -176,6 +177,10 @@ void call_submit(struct call *c, struct request *r)
     c->later = true;
     if (c->transaction != NULL) {
         transaction_add_request(c, r);
+        return;
+    }
+    if (c->is_joined) {
+        services_transaction_format()->join(c, r);
         return;
     }
     r->slot = c->slot;

@@ -126,6 +126,11 @@ struct conn_pipeline {
     uint8_t lane;
     /* If true, the next command is checked again after each reply. Normally a paused command waits for all replies. */
     bool recheck;
+    bool has_write; /* One of these commands may write. */
+    /* While this is not 0, lock and queue commands join the engine's. It counts down with each one, and is set again
+     * whenever the connection mixes kinds of commands. */
+    uint16_t joins_left;
+    uint8_t last_kind; /* the enum name_kind of the newest joined command, or 0 if one of the engine's has followed */
 };
 
 /* The state of a slow password check for one connection (login.c). */

@@ -19,6 +19,19 @@ void call_note_write_bytes(const struct call *c)
     conn_slot(c->conn, c->slot)->write_bytes = bytes;
 }
 
+bool call_may_join(struct call *c)
+{
+    const slice_t *original = c->argv;
+    if (c->conn->db != 0) {
+        c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->conn->db, &c->n->doors->stored_names,
+                                        &c->n->doors->stored_argv);
+    }
+    bool may_join = c->cmd->may_join(c);
+    c->argv = original;
+    buf_clear(c->reply);
+    return may_join;
+}
+
 void call_run(struct call *c)
 {
     if (c->cmd->flags & CMD_WRITE) {

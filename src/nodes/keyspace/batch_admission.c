@@ -121,6 +121,14 @@ static bool has_scripts(const struct batch *b)
     return found;
 }
 
+/* A Raft group can be behind the cluster version of the node that has sent it such a batch. */
+static bool has_joined_command(const struct batch *b)
+{
+    struct reader units = reader_of(b->units);
+    struct unit u;
+    return b->flags & BATCH_SERVICE_OPS && batch_next_unit(&units, &u) && !(u.flags & UNIT_TRANSACTION);
+}
+
 /* Returns true, and answers the request, if the part begins a unit that the replicas have no room for. Its sender may
  * be a gateway with far more memory. Under PBFT a leader's refusal would not count, and only members send units. */
 static bool refuses_upload(struct node *n, struct node_group *g, const struct leader_request *a,
@@ -164,8 +172,8 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     }
     /* The leader must see a unit to admit it, and the sender's replica may have applied the last part first. */
     bool lacks_upload = b.flags & BATCH_UPLOADED && in.upload == NULL && !was_applied(g, b.req);
-    bool waits = lacks_upload || !reply_transfers_have_room(n, a->from) ||
-                 (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
+    bool waits = lacks_upload || (version < FEATURE_MIXED_BATCHES && has_joined_command(&b)) ||
+                 !reply_transfers_have_room(n, a->from) || (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
                  (b.flags & BATCH_AWAITS_BUDGET && (cache_sm_scripts_must_wait(cache_machine(g)) || pauses_growth(g)));
     waits = waits || lacks_disk_space(n, g, &b, st);
     /* A script may append messages too, so it must not outrun the disk either. */

@@ -221,7 +221,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         return QUERY_DONE;
     }
     if (!batch_decode_head(batch_operation(buf_slice(&rd->query)), &b) ||
-        !batch_units_are_valid(&b, version_limits(cluster_version_of(n, g)))) {
+        !batch_units_are_valid(&b, cluster_version_of(n, g))) {
         return QUERY_UNKNOWN;
     }
     /* Reads that are over this turn's budget wait, like entries. */

@@ -11,6 +11,7 @@
 #include "nodes/lock_manager/orphaned_grant.h"
 #include "utils/alloc.h"
 #include "utils/array.h"
+#include "utils/mutant.h"
 
 /* A batch takes no further operations once it has this size. */
 enum { BATCH_BYTES = 32 * 1024 };
@@ -93,9 +94,10 @@ static void resubmit(struct node *n, const struct request *r, uint32_t index, co
 {
     struct lock_op op;
     slice_t resource;
-    bool decoded = lock_op_decode(slice_of(r->payload.ptr + 1, r->payload.len - 1), &op, NULL, 0);
+    bool decoded = lock_op_decode(slice_of(r->payload.ptr + 1, r->payload.len - 1), &op, &resource, 1);
+    bool is_batch = op.kind == LOCK_OP_BATCH;
     struct reader items = lock_batch_reader(op.items);
-    for (uint32_t i = 0; decoded && i <= index; i++) {
+    for (uint32_t i = 0; decoded && is_batch && i <= index; i++) {
         decoded = lock_batch_next(&items, &op, &resource);
     }
     syn_assert(decoded);
@@ -113,7 +115,7 @@ static void done_batch(struct node *n, struct request *r, struct reply a)
     for (uint32_t i = 0; i < sent->count; i++) {
         const struct recipient *to = &sent->recipients[i];
         slice_t reply = has_list ? reader_bytes(&replies) : a.bytes;
-        if (!has_list || !slice_eq(reply, LOCK_BATCH_RESUBMIT)) {
+        if (!slice_eq(reply, LOCK_BATCH_RESUBMIT)) {
             reply_to(n, r, to, reply);
         } else if (conn_find(n, to->conn) != NULL) {
             resubmit(n, r, i, to);
@@ -164,12 +166,21 @@ static void submit_batch(struct node *n, struct open_lock_batch *b)
  * dropped if its client disconnects. */
 bool batcher_accepts(const struct call *c, uint32_t group, const struct lock_op *op)
 {
-    return c->transaction == NULL && lock_batch_allows(op, group, c->n->cluster_version) &&
-           group_reachable_leader(c->n, &c->n->groups[group]) != 0;
+    return c->is_joined || (c->transaction == NULL && lock_batch_allows(op, group, c->n->cluster_version) &&
+                            group_reachable_leader(c->n, &c->n->groups[group]) != 0);
 }
 
 void batcher_add(struct call *c, uint32_t group, const struct lock_op *op)
 {
+    struct recipient to = {.conn = c->conn->id,
+                           .slot = c->slot,
+                           .operation = command_operation(c->cmd),
+                           .may_orphan = op->kind == LOCK_OP_ACQUIRE && op->idem.len == 0};
+    if (c->is_joined && !MUTANT("RELEASE_OVERTAKE")) {
+        struct lock_op own = *op;
+        call_submit(c, request_for(c->n, group, &own, &to, 1));
+        return;
+    }
     enum batch_class class = op->kind == LOCK_OP_RELEASE ? BATCH_RELEASES
                              : op->kind == LOCK_OP_RENEW ? BATCH_RENEWALS
                                                          : BATCH_OTHERS;
@@ -193,11 +204,7 @@ void batcher_add(struct call *c, uint32_t group, const struct lock_op *op)
         list_push_back(&batcher->open, &b->link);
     }
     lock_batch_add(&b->items, op);
-    *array_push(b->recipients, b->count, b->cap) =
-        (struct recipient){.conn = c->conn->id,
-                           .slot = c->slot,
-                           .operation = command_operation(c->cmd),
-                           .may_orphan = op->kind == LOCK_OP_ACQUIRE && op->idem.len == 0};
+    *array_push(b->recipients, b->count, b->cap) = to;
     c->later = true;
 }
 

@@ -43,6 +43,7 @@ service_files += files(
   'doors/cmd_walk.c',
   'doors/conn_session.c',
   'doors/http_lock.c',
+  'doors/joined_locks.c',
   'doors/lock_api.c',
   'doors/lock_console.c',
   'doors/lock_metrics.c',

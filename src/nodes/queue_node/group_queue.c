@@ -110,9 +110,9 @@ static void apply_queue(struct node *n, struct node_group *g, const struct appli
 void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
 {
     struct queue_out *out = out_for(n, g, e);
-    queue_sm_set_validated(queue_machine(g)->sm, e->is_validated);
+    queue_sm_set_part(queue_machine(g)->sm, e->part);
     queue_sm_apply_txn(queue_machine(g)->sm, e->index, e->term, e->time_ms, e->op, out, answers);
-    queue_sm_set_validated(queue_machine(g)->sm, false);
+    queue_sm_set_part(queue_machine(g)->sm, PART_OF_SCRIPT);
     take_messages(n, g, out);
     tell_keys(n, g, out, e);
 }

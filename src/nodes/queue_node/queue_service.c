@@ -317,7 +317,11 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
 static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
 {
     if (a->payload.ptr[0] == SERVICE_QUEUE) {
-        queue_claims_behind(n, g, slice_of(a->payload.ptr + 1, a->payload.len - 1));
+        slice_t op = slice_of(a->payload.ptr + 1, a->payload.len - 1);
+        queue_claims_behind(n, g, op);
+        for (struct reader steps = queue_txn_steps(op); steps.ok && reader_left(&steps) > 0;) {
+            queue_claims_behind(n, g, reader_bytes(&steps));
+        }
     } else if (a->payload.ptr[0] == SERVICE_TOPICS) {
         creation_proposed(n, g, slice_of(a->payload.ptr + 1, a->payload.len - 1));
     }

@@ -129,6 +129,7 @@ enum {
     FEATURE_LOCK_INSPECTION = 13,    /* LOCK.FORCE has TOKEN, LOCK.LIST has OWNER, and a restarted TTL is reported. */
     FEATURE_CHECKED_REMOVALS = 13,   /* QUEUE.PURGE has the option BEFORE, and QUEUE.DELETE has ID. */
     FEATURE_FORMER_OPTIONS = 13,     /* A deleted topic that is created again implicitly has its former options. */
+    FEATURE_MIXED_BATCHES = 13,      /* Lock and queue operations share the batches of commands on keys. */
     FEATURE_ORDERED_WRITES = 13,     /* A library's write is refused after a later write of the same client. */
     FEATURE_COMMAND_WORK_LIMIT = 13, /* The work limit fails one command of a transaction, and the others run. */
     FEATURE_FITTING_MEMORY = 13,     /* QUEUE_MEMORY and LOCK_MEMORY have defaults that fit beside the keys. */

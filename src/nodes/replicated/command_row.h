@@ -190,6 +190,10 @@ struct command {
     /* Returns at most how many bytes the handler adds to the command by copying its arguments, which have not been
      * validated yet. The command counts as if the client had sent them. NULL means none. */
     uint64_t (*expansion)(const slice_t *argv, uint32_t argc);
+    /* Returns true if the handler can do this call with one request that does not block, which it then passes to
+     * call_submit() if call.is_joined is set. It sees the stored names, and may write to the reply. NULL means never.
+     */
+    bool (*may_join)(struct call *c);
 };
 
 /* Returns true if the command's handler hands it to the engine, which keeps such commands of a pipeline in order. */

@@ -78,7 +78,7 @@ service_files += files(
   'engine/engine_caches.c',
   'engine/execute.c',
   'engine/execute_batch.c',
-  'engine/execute_release.c',
+  'engine/execute_joined.c',
   'engine/fenced_write.c',
   'engine/held_acks.c',
   'engine/key_access.c',

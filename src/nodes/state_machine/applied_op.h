@@ -6,6 +6,13 @@
 
 struct transaction_entry;
 
+/* Says who has checked an operation that txn_ops.apply receives. */
+enum part_kind {
+    PART_OF_SCRIPT, /* The script was admitted as a whole, and has checked the operation's fence. */
+    PART_VALIDATED, /* txn_ops.validate has accepted its transaction. */
+    PART_ALONE,     /* Nothing has been checked, as in an entry of its own. */
+};
+
 /* One operation of a service, taken from a committed log entry. */
 struct applied_op {
     uint64_t index, term;
@@ -22,7 +29,7 @@ struct applied_op {
      * carry it, so that a node cannot act in another's name (state_machine/request_origin.h). */
     uint64_t origin;
     const struct transaction_entry *txn; /* the enclosing transaction, or NULL if there is none */
-    bool is_validated;                   /* txn_ops.validate has accepted it, which a script's operations skip. */
+    enum part_kind part;
 };
 
 #endif

@@ -5,11 +5,17 @@
 #include "nodes/doors/connections/pipeline_order.h"
 
 #include "nodes/base_node/routing/write_order.h"
-#include "nodes/doors/transactions/multi.h"
+#include "nodes/doors/transactions/transaction.h"
+#include "nodes/service_calls.h"
 
 #include "nodes/doors/connections/blocked_command.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/door.h"
+#include "utils/compare.h"
+
+/* A larger command is worth a commit of its own, and so is a longer run of commands of one kind. */
+enum { JOINED_ARGS_MAX = 1024, JOINED_BYTES_MAX = 128 * 1024, JOINED_RUN_MAX = 256 };
 
 /* Commands are sorted into "lanes" by the kind of data that they use. Commands of different lanes are never in flight
  * together, except for LANE_NONE and the case in passes_blocked_commands(). */
@@ -31,7 +37,7 @@ enum lane {
 static enum lane lane_of(const struct call *c)
 {
     const struct command *cmd = c->cmd;
-    if (command_uses_engine(cmd) || c->joins_engine || multi_exec_may_overlap(c)) {
+    if (command_uses_engine(cmd) || c->joins_engine || c->is_joined || multi_exec_may_overlap(c)) {
         return LANE_ENGINE;
     }
     switch (cmd->names[0].kind) {
@@ -146,10 +152,36 @@ static bool passes_blocked_commands(const struct call *c)
     return passes;
 }
 
+static bool is_small(const struct call *c)
+{
+    uint64_t bytes = call_expansion(c);
+    for (uint32_t i = 0; i < c->argc && c->argc <= JOINED_ARGS_MAX; i++) {
+        bytes += c->argv[i].len;
+    }
+    return c->argc <= JOINED_ARGS_MAX && bytes <= JOINED_BYTES_MAX;
+}
+
+/* Returns true if a lock or queue command should travel with the engine's commands. Its own service is cheaper for a
+ * connection that sends only one kind, and answers a query without a log entry. */
+static bool should_join(struct call *c)
+{
+    const struct conn_pipeline *o = &c->conn->order;
+    bool is_busy = o->end > c->conn->first_slot;
+    bool is_mixed = o->joins_left > 0 || (is_busy && o->last_kind != c->cmd->names[0].kind);
+    return is_mixed && (is_busy ? o->lane == LANE_ENGINE && !pipeline_is_blocked(c->conn) : c->more_input) &&
+           (c->cmd->flags & CMD_WRITE || (is_busy && o->has_write)) && is_small(c) && call_may_join(c) &&
+           services_transaction_format()->accepts_joined(c);
+}
+
 bool pipeline_may_begin(struct call *c)
 {
-    enum lane lane = lane_of(c);
     struct conn_pipeline *o = &c->conn->order;
+    c->is_joined = c->cmd->may_join != NULL && should_join(c);
+    if (c->again) {
+        o->joins_left = JOINED_RUN_MAX;
+        return false;
+    }
+    enum lane lane = lane_of(c);
     o->recheck = false;
     if (o->end > c->conn->first_slot && o->same_command != NULL && o->same_command->traits & TRAIT_BLOCKING_POP) {
         return c->cmd == o->same_command || call_alone(c); /* The handler decides whether a repeated pop waits. */
@@ -166,6 +198,10 @@ bool pipeline_may_begin(struct call *c)
         o->lane = lane == o->lane ? o->lane : (uint8_t)LANE_ALONE;
         return true;
     }
+    /* A command that has to pause may as well begin the engine's lane, unless it ends a long run of its kind there. */
+    bool ends_run = o->lane == LANE_ENGINE && o->joins_left == 0;
+    bool could_join = (lane == LANE_ENGINE || c->cmd->may_join != NULL) && !pipeline_is_blocked(c->conn);
+    o->joins_left = could_join && !ends_run ? JOINED_RUN_MAX : 0;
     o->recheck = (lane == o->lane || c->cmd->flags & CMD_SKIPS_BLOCKED) && pipeline_is_blocked(c->conn);
     return call_alone(c);
 }
@@ -214,8 +250,14 @@ void pipeline_begun(const struct call *c)
         return;
     }
     if (o->end <= conn->first_slot) {
-        *o = (struct conn_pipeline){.lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no};
+        *o = (struct conn_pipeline){
+            .lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no, .joins_left = o->joins_left};
+    } else if (c->is_joined && o->last_kind != c->cmd->names[0].kind) {
+        o->joins_left = JOINED_RUN_MAX;
     }
+    o->joins_left = (uint16_t)minus_or_zero(o->joins_left, c->is_joined);
+    o->last_kind = c->is_joined ? c->cmd->names[0].kind : 0;
+    o->has_write |= (c->cmd->flags & (CMD_WRITE | CMD_NOT_QUEUED)) != 0;
     struct door_slot *s = conn_slot(conn, c->slot);
     o->same_command = o->same_command == c->cmd && !s->may_retry ? c->cmd : NULL;
     o->end = conn->next_slot;

@@ -8,6 +8,7 @@
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/after_commit.h"
 #include "nodes/doors/auth/audit.h"
+#include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/stats/cross_slot_count.h"
@@ -148,9 +149,13 @@ static void reply_header(struct node *n, struct conn *c, const struct transactio
     }
     buf_append_slice(&c->out, header);
     conn_written(n, c, t->slot, from);
+    if (t->is_held) {
+        pipeline_on_reply(n, c, t->slot);
+    }
 }
 
-/* Sends the replies of all commands as one array in EXEC's slot, because an HTTP response cannot span several slots. */
+/* Sends the replies of all commands as one array in EXEC's slot, because an HTTP response cannot span several slots.
+ * Neither can the reply of a transaction that was retried after later commands had taken their slots. */
 static void reply_as_array(struct node *n, struct conn *c, const struct transaction *t)
 {
     struct buf all = {0};
@@ -189,7 +194,7 @@ static struct reply next_result(const struct transaction_operation *p, struct re
 static void reply_all(struct node *n, struct conn *c, struct transaction *t, slice_t results)
 {
     struct reader r = reader_of(results);
-    bool as_one_array = c != NULL && c->kind == DOOR_HTTP;
+    bool as_one_array = c != NULL && (c->kind == DOOR_HTTP || t->first != t->slot + 1);
     if (c == NULL) {
         release_orphaned_grants(n, t);
     }
@@ -240,11 +245,11 @@ static void retry(struct node *n, struct conn *c, struct transaction *t)
         c->next_slot = t->first;
     }
     t->multi_state.exec_ms = 0;
+    t->multi_state.is_held = t->is_held;
     exec_put_off(n, c, t->slot, &t->multi_state);
 }
 
-/* Tells the services that the transaction did not commit, because the cause may be stale information that this node has
- * cached, such as about a topic. */
+/* Tells the services that the transaction did not commit because of stale information that this node has cached. */
 static void notify_refused(struct node *n, const struct transaction *t)
 {
     for (uint32_t id = 0; id < SERVICE_IDS; id++) {
@@ -286,7 +291,9 @@ void transaction_finish(struct transaction *take_t, struct reply a, bool watch_f
     if (a.kind == REPLY_RESULT && !watch_failed) {
         reply_all(n, c, t, a.bytes);
     } else {
-        notify_refused(n, t);
+        if (target_is_missing(a)) {
+            notify_refused(n, t);
+        }
         for (uint32_t i = 0; c != NULL && !watch_failed && !should_retry(t, a) && i < t->commands; i++) {
             audit_slot(n, c, t->first + i, a.bytes);
         }
@@ -477,7 +484,8 @@ static bool place(struct call *c, struct transaction *t)
 void exec_begin(struct call *c, struct multi_state *m)
 {
     const struct transaction_format *format = services_transaction_format();
-    if (!m->runs_alone && !format->may_begin(c)) {
+    bool is_mixed = m->has_services && !m->runs_alone && !m->is_held && format->mixes_services(c->n, c->conn);
+    if (!m->runs_alone && (is_mixed || !m->has_services) && !format->may_begin(c)) {
         return;
     }
     m->exec_ms = m->exec_ms != 0 ? m->exec_ms : c->n->now_ms;
@@ -489,6 +497,8 @@ void exec_begin(struct call *c, struct multi_state *m)
                               .conn = c->conn->id,
                               .slot = c->slot,
                               .first = c->conn->next_slot,
+                              .is_mixed = is_mixed,
+                              .is_held = m->is_held,
                               .db = c->conn->db};
     list_push_back(&c->n->doors->transactions, &t->link);
     array_reserve(t->parts, t->cap_parts, m->n);
@@ -499,6 +509,7 @@ void exec_begin(struct call *c, struct multi_state *m)
         /* EXEC will run again. A failed rights check in run_one() may have set multi_refused, which would abort that
          * attempt. Only a refusal at the time when a command is queued should do that. */
         c->conn->multi_refused = false;
+        c->conn->alone |= is_mixed; /* The service that it waits for resumes only such a connection. */
         c->again = true;
         transaction_free(t);
         return;

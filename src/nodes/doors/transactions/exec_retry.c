@@ -20,8 +20,14 @@ void multi_state_fini(struct multi_state *m)
 static void run(struct call *c, struct parked_call *p)
 {
     struct multi_state *m = &((struct parked_exec *)p)->multi;
+    bool is_held = m->is_held, was_refused = c->conn->multi_refused;
+    uint8_t db = c->conn->db;
     c->conn->db = conn_slot(c->conn, c->slot)->db; /* An earlier attempt may have run a SELECT. */
     exec_begin(c, m);
+    if (is_held) { /* The connection's later commands may have selected a database, or begun a transaction. */
+        c->conn->db = db;
+        c->conn->multi_refused = was_refused;
+    }
     if (c->again) {
         exec_put_off(c->n, c->conn, c->slot, m);
         c->later = true;

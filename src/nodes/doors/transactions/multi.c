@@ -3,7 +3,7 @@
  *
  * Each command is checked when it is queued. As in Redis, one that cannot be part of a transaction is refused
  * immediately, and EXEC then aborts. */
-#include "nodes/doors/transactions/multi.h"
+#include "nodes/doors/transactions/transaction.h"
 
 #include "nodes/replicated/access/absent_commands.h"
 #include "nodes/doors/after_commit.h"
@@ -217,8 +217,10 @@ bool multi_state_add(struct call *c, struct multi_state *m)
     m->added_bytes += added_bytes_of(c);
     m->max_argc = c->argc > m->max_argc ? c->argc : m->max_argc;
     /* XREAD and XREADGROUP cannot block in a transaction, so the engine always executes them. */
-    bool reads_streams = c->cmd->traits & TRAIT_TAKES_TURN && c->cmd->names[0].kind == NAME_STREAM;
-    m->runs_alone |= !command_uses_engine(c->cmd) && !reads_streams;
+    bool reads_streams = c->cmd->traits & TRAIT_TAKES_TURN && strcmp(c->cmd->group, "stream") == 0;
+    bool is_service = c->cmd->may_join != NULL && c->cmd->flags & CMD_TXN_OK;
+    m->has_services |= is_service;
+    m->runs_alone |= !command_uses_engine(c->cmd) && !reads_streams && !is_service;
     return true;
 }
 
@@ -295,7 +297,8 @@ static void handle_exec(struct call *c)
 bool multi_exec_may_overlap(const struct call *c)
 {
     const struct multi_state *m = c->conn->multi_state;
-    return c->cmd->fn == handle_exec && m != NULL && m->n > 0 && !m->runs_alone;
+    return c->cmd->fn == handle_exec && m != NULL && m->n > 0 && !m->runs_alone &&
+           (!m->has_services || services_transaction_format()->mixes_services(c->n, c->conn));
 }
 
 static void handle_discard(struct call *c)

@@ -20,7 +20,9 @@ struct multi_state {
     uint64_t added_bytes; /* the memory that EXEC will need beyond the queued commands themselves */
     uint32_t max_argc;    /* the largest argument count among them */
     bool pipelined;       /* the client did not wait for each QUEUED */
-    bool runs_alone;      /* a command does not use the engine, so EXEC may not overlap with other commands */
+    bool runs_alone;      /* the engine cannot order one of its commands, so EXEC may not overlap with others */
+    bool has_services;    /* it has lock or queue commands that the engine may be able to order */
+    bool is_held;         /* see struct transaction */
     bool has_waited;      /* the reply to a queued command has waited for this node's replica */
     bool selects;         /* a valid SELECT is queued */
     uint8_t database;     /* the argument of the last one */

@@ -37,7 +37,10 @@ struct transaction {
     bool has_ops;     /* there is at least one operation or WATCH condition */
     bool has_group;   /* one of them requires a particular group */
     bool cross_group; /* they require different groups */
-    bool unsupported; /* a command has arguments that a transaction does not support */
+    bool is_mixed;    /* it has lock or queue commands, and overlaps with other commands of its connection */
+    bool is_held; /* such a transaction is being retried, while its connection's later commands wait in their queue */
+    bool uses_session; /* its group may have to register a session first */
+    bool unsupported;  /* a command has arguments that a transaction does not support */
     struct slot_span slots;
     /* If not empty, the error that aborted the transaction while it was prepared. Nothing is submitted. */
     struct buf error;
@@ -77,6 +80,12 @@ struct transaction_format {
     bool (*place)(struct transaction *t);
     /* Sends the transaction, sets c->later, and arranges for transaction_finish() to be called once. */
     void (*submit)(struct call *c, struct transaction *t);
+    /* Returns true if the connection's lock and queue operations can share batches with its other commands. */
+    bool (*mixes_services)(const struct node *n, const struct conn *c);
+    /* Returns true if that holds for this call, which is not in a transaction. Otherwise it may set c->again. */
+    bool (*accepts_joined)(struct call *c);
+    /* Sends the only request of such a call in its connection's order, and sets c->later. */
+    void (*join)(struct call *c, struct request *take_r);
 };
 
 /* The text of CROSSGROUP where the cache and the queue have different groups. */

@@ -142,7 +142,7 @@ slice_t receiver_counts_complete(struct node *n, const struct node_group *g, sli
     if (g->cluster_version >= FEATURE_EXACT_SUBSCRIBERS ||
         !batch_decode_head(slice_of(payload.ptr + 1, payload.len - 1), &b) ||
         (b.flags & (BATCH_SCRIPTS | BATCH_PART | BATCH_UPLOADED)) != BATCH_SCRIPTS ||
-        !batch_units_are_valid(&b, version_limits(n->cluster_version))) {
+        !batch_units_are_valid(&b, n->cluster_version)) {
         return payload;
     }
     struct buf counts = {0}, info = {0};

@@ -94,12 +94,12 @@ static const struct exec_report *owner_of(const struct writer *w)
     return &CONTAINER_OF(w, struct node_execution, writer)->report;
 }
 
-void writer_apply_part(struct writer *w, uint8_t service, slice_t part, bool is_validated, struct buf *replies)
+void writer_apply_part(struct writer *w, uint8_t service, slice_t part, enum part_kind kind, struct buf *replies)
 {
     struct applied_op op = *w->entry;
     op.id = service;
     op.op = part;
-    op.is_validated = is_validated;
+    op.part = kind;
     service_by_id(service)->txn_ops->apply(owner_of(w)->n, owner_of(w)->g, &op, replies);
 }
 

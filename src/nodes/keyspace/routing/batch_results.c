@@ -16,6 +16,7 @@
 #include "nodes/keyspace/routing/split_script.h"
 #include "nodes/keyspace/routing/stream_fetch.h"
 #include "nodes/keyspace/routing/poll_history.h"
+#include "nodes/service_calls.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -78,6 +79,8 @@ static void send_error(struct node *n, const struct pending_unit *u, struct repl
         u->route.done(n, u->route.arg, error);
     } else if (u->route.transaction != NULL) {
         transaction_finish(u->route.transaction, error, false);
+    } else if (u->route.request != NULL) {
+        request_finish_detached(n, u->route.request, error);
     } else {
         doors_cache_reply(n, u->route.cookie, error.bytes);
     }
@@ -214,6 +217,8 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
         u->route.done(n, u->route.arg, reply_result(result->body));
     } else if (u->route.transaction != NULL) {
         transaction_finish(u->route.transaction, reply_result(result->body), result->status == UNIT_WATCH_FAILED);
+    } else if (u->route.request != NULL) {
+        request_finish_detached(n, u->route.request, reply_result(result->body));
     } else {
         doors_cache_reply(n, u->route.cookie, result->body);
     }
@@ -303,14 +308,23 @@ void client_queue_finish(struct node *n, struct pending_unit *u, const struct un
     finish_unit(u);
 }
 
+/* Returns true if the unit must be retried outside its queue. Its client's later units have been deferred. */
+static bool is_handed_back(const struct pending_unit *u, const struct unit_result *result)
+{
+    enum error_word word;
+    return result->status == UNIT_HANDED_BACK || (result->status == UNIT_REFUSED && u->route.may_lack_topic &&
+                                                  error_find(result->body, &word) && word == ERROR_NOTOPIC);
+}
+
 /* Handles the result of one unit. `grant` says whether the leader has made this node the owner of a UNIT_LINE's key. */
 static void complete_unit(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index,
                           const struct line_grant *grant)
 {
     struct client_queue *q = u->queue;
     struct unit unit = u->bytes[0] & UNIT_LINE ? unit_of(u) : (struct unit){.flags = u->bytes[0]};
-    bool executed = result->status < UNIT_DEFERRED || (result->status == UNIT_HANDED_BACK && u->route.done != NULL);
-    q->order.is_open &= result->status < UNIT_NEEDS_ENTRIES;
+    bool handed_back = result->status != UNIT_DONE && is_handed_back(u, result);
+    bool executed = handed_back ? u->route.done != NULL : result->status < UNIT_DEFERRED;
+    q->order.is_open &= result->status < UNIT_NEEDS_ENTRIES && !handed_back;
     if (result->status == UNIT_NEEDS_ENTRIES && !(unit.flags & (UNIT_LINE | UNIT_TRANSACTION))) {
         struct incomplete_unit of = {u, u->route.group, index, unit.flags & UNIT_RESP3 ? 3 : 2, u->route.reads_only};
         list_push_back(&q->fetching, &u->item.link);
@@ -338,7 +352,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
                                              "nothing was done, retry\r\n")));
         finish_unit(u);
     } else {
-        u->handed_back = result->status == UNIT_HANDED_BACK;
+        u->handed_back = handed_back;
         if (u->handed_back) {
             q->handed_back_unit = u->item.number;
             buf_clear(&q->handed_back_result);
@@ -367,6 +381,16 @@ static bool redirection_is_valid(const struct node *n, const struct pending_unit
            (r.kind == REDIRECT_RUN || (r.status == UNIT_DONE && !has_ask(&u->route)) || is_one_value(r.body));
 }
 
+static bool result_suits_request(const struct node *n, const struct request *request, const struct unit_result *r)
+{
+    if (r->status != UNIT_DONE && r->status != UNIT_HANDED_BACK) {
+        return r->status == UNIT_REFUSED || r->status == UNIT_DEFERRED || r->status == UNIT_AWAITS_BUDGET;
+    }
+    slice_t payload = buf_slice(&request->payload);
+    struct reply_format form = service_by_id(payload.ptr[0])->reply_format(request->kind == REQUEST_READ, payload);
+    return reply_matches_format(&form, n->opt.groups, reply_result(r->body));
+}
+
 static bool has_script_calls(const struct open_batch *b)
 {
     return b->class == CLASS_READS && b->flags & BATCH_SCRIPTS;
@@ -393,7 +417,8 @@ static bool reply_is_valid(const struct node *n, const struct open_batch *b, str
             return false;
         }
         if ((r.status == UNIT_REDIRECTED && !redirection_is_valid(n, u, r.body)) ||
-            (r.status == UNIT_HANDED_BACK && !u->route.may_hand_back)) {
+            (r.status == UNIT_HANDED_BACK && !u->route.may_hand_back && u->route.request == NULL) ||
+            (u->route.request != NULL && !result_suits_request(n, u->route.request, &r))) {
             return false;
         }
         lines += (u->bytes[0] & UNIT_LINE) != 0;

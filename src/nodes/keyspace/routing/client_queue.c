@@ -23,12 +23,6 @@ bool client_queue_is_busy(const struct conn *c)
     return cache_conn(c)->queue != NULL && is_busy(cache_conn(c)->queue);
 }
 
-bool client_queue_ends_in_write(const struct conn *c, uint32_t group)
-{
-    const struct client_queue *q = cache_conn(c)->queue;
-    return q != NULL && !send_order_is_idle(&q->order) && q->last_is_write && q->last_group == group;
-}
-
 static void free_queue(struct client_queue *take_q)
 {
     list_remove(&take_q->link);
@@ -133,7 +127,7 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
     u->poll = 0;
     /* The units that must share their batch with others, or with a cached copy's state, always fit an entry. */
     u->is_large = bound_reached(q->n->opt.bounds, BOUND_WHOLE_UNIT_BYTES, len) &&
-                  !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) && route->followers == 0 &&
+                  !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) && route->followers == 0 && route->request == NULL &&
                   (route->done == NULL || (q->is_shared && len > LIMIT_VALUE_BYTES));
     if (u->is_large) {
         q->n->doors->large_unit_bytes += len;
@@ -153,6 +147,7 @@ void pending_unit_free(struct pending_unit *take_u)
         take_u->queue->n->doors->large_unit_bytes -= take_u->len;
     }
     if (take_u->len + take_u->route.omitted_scripts.len <= SMALL_UNIT_BYTES && e->n_spare_units < SPARE_UNITS_MAX) {
+        take_u->route.request = NULL;
         list_push_front(&e->spare_units, &take_u->item.link);
         e->n_spare_units++;
     } else {
@@ -182,8 +177,6 @@ static inline void add_unit(struct node *n, struct client_queue *q, const struct
     } else {
         send_order_add(&q->order, &u->item);
     }
-    q->last_group = route->group;
-    q->last_is_write = !route->reads_only && !u->route.skips_log && !route->is_release;
     change_work(q, (int64_t)unit_work(u));
     if (has_ask(route)) {
         cache_ask_set_work(n, cache_ask_find(cache_doors(n), route->cookie), 0);
@@ -289,7 +282,7 @@ static void stall_if_full(struct client_queue *q)
     if (c == NULL || conn_has_room(c) || (ask != NULL && (ask->join != NULL || ask->since != 0))) {
         return;
     }
-    uint64_t slot = ask != NULL ? ask->slot : route->transaction->slot;
+    uint64_t slot = ask != NULL ? ask->slot : slot_of_route(route);
     /* Reads that their cached copies redirect arrive in any order, so an earlier one may be queued after this one. */
     if (slot >= cache_conn(c)->lines_end && !conn_can_reply_now(q->n, c, slot, false, q->n->doors->large_min)) {
         client_queue_set_stalled(q, true);
@@ -321,7 +314,7 @@ void client_queue_unit_landed(struct client_queue *q)
 
 static bool goes_alone(const struct pending_unit *u)
 {
-    return u->route.service_ops || u->route.alone || u->is_large;
+    return u->route.alone || u->is_large;
 }
 
 /* Returns the batch that takes a unit, or NULL if the unit must wait because its client has units in a full batch. */
@@ -338,8 +331,7 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
     }
     b = xmalloc(sizeof *b);
     *b = (struct open_batch){.group = u->route.group, .class = class, .flags = BATCH_FREES, .began_ms = n->now_ms};
-    b->flags |=
-        (u->route.service_ops ? BATCH_SERVICE_OPS : 0) | (class == CLASS_AWAITS_BUDGET ? BATCH_AWAITS_BUDGET : 0);
+    b->flags |= class == CLASS_AWAITS_BUDGET ? BATCH_AWAITS_BUDGET : 0;
     if (class == CLASS_READS) {
         b->flags |= BATCH_MAY_USE_LEASE;
         node_stay_awake(n); /* The reply does not depend on this node's disk. */
@@ -399,7 +391,7 @@ static inline void take_unit(struct client_queue *q, struct open_batch *b, uint6
         overlap_last_batch(q, b->group)->seq = 0;
         b->n++;
     }
-    b->flags |= u->bytes[0] & UNIT_SCRIPTS ? BATCH_SCRIPTS : 0;
+    b->flags |= (u->bytes[0] & UNIT_SCRIPTS ? BATCH_SCRIPTS : 0) | (u->route.service_ops ? BATCH_SERVICE_OPS : 0);
     b->flags &= u->route.frees ? UINT8_MAX : (uint8_t)~BATCH_FREES;
     b->bytes += u->len;
     b->n++;
@@ -562,7 +554,11 @@ void client_queues_open(struct node *n)
 static void free_units(struct list *units)
 {
     list_each_safe (it, units) {
-        free(CONTAINER_OF(it, struct pending_unit, item.link));
+        struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, item.link);
+        if (u->route.request != NULL) {
+            request_free_detached(u->queue->n, u->route.request);
+        }
+        free(u);
     }
 }
 

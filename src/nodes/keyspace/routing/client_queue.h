@@ -10,11 +10,12 @@ struct client_queue;
 struct command;
 struct conn;
 struct pending_unit;
+struct request;
 struct transaction;
 
 /* With KEYSPACE=sharded, consecutive units of the same kind, other than ORDER_STRICT, may go to different groups at
  * the same time. Any other unit waits for those before it, unless all of them go to its own group. */
-enum unit_order { ORDER_STRICT, ORDER_KEYS, ORDER_STREAMS };
+enum unit_order { ORDER_STRICT, ORDER_KEYS, ORDER_STREAMS, ORDER_LOCKS, ORDER_MESSAGES };
 
 /* How a unit is sent, and who receives its result. */
 struct unit_route {
@@ -24,10 +25,11 @@ struct unit_route {
     bool needs_log; /* see UNIT_NEEDS_LOG */
     /* The unit is a write that may change nothing. The queue sends it as a read if predict_no_change() agrees. */
     bool skips_log;
-    bool frees;         /* see BATCH_FREES */
-    bool alone;         /* a full disk has refused its batch, but may accept it in one of its own */
-    bool service_ops;   /* see BATCH_SERVICE_OPS */
-    bool is_release;    /* it is a LOCK.RELEASE (route_release.c) */
+    bool frees;       /* see BATCH_FREES */
+    bool alone;       /* it needs a batch of its own, for example because a full disk has refused its batch */
+    bool service_ops; /* see BATCH_SERVICE_OPS */
+    /* If it finds no topic, the client's later units wait while it is retried outside the queue (hand_back.c). */
+    bool may_lack_topic;
     bool may_hand_back; /* its result may be UNIT_HANDED_BACK, which `done` receives like any other */
     bool may_block;     /* its handler would then wait for other clients */
     bool goes_first;    /* it continues a command that has just had a result, and so precedes the unsent units */
@@ -35,12 +37,14 @@ struct unit_route {
     /* The texts of EVALs that are sent as EVALSHA, each with a length prefix. They are added to the unit if its group
      * lacks a script. */
     slice_t omitted_scripts;
-    /* The result goes to `done` or to the transaction if there is one, and otherwise to this struct cache_ask. */
+    /* The result goes to `done`, the transaction or the request if there is one, and otherwise to this struct
+     * cache_ask. */
     void (*done)(struct node *n, void *arg, struct reply result);
     void *arg;
     bool paced; /* with `done`: the unit stands for a client, which the pacer knows by the number `client` */
     uint8_t client;
     struct transaction *transaction;
+    struct request *request; /* owned and detached (joined_commands.c) */
     uint64_t cookie;
 };
 
@@ -87,10 +91,6 @@ void client_queue_finish(struct node *n, struct pending_unit *u, const struct un
 
 /* Returns true if the connection has units that are not answered yet, or a barrier. */
 bool client_queue_is_busy(const struct conn *c);
-
-/* Returns true if the connection has unanswered units, and its newest unit is a write for the log of this group. A
- * release does not count as one. */
-bool client_queue_ends_in_write(const struct conn *c, uint32_t group);
 
 /* Detaches a connection that has closed from its queue. */
 void client_queue_leave(struct conn *c);

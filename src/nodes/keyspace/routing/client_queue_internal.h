@@ -4,6 +4,7 @@
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/connections/send_order.h"
+#include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/routing/client_queue.h"
 
 struct pending_unit {
@@ -42,8 +43,6 @@ struct client_queue {
     conn_id_t conn;    /* 0 if the client has gone */
     struct send_order order;
     struct unit_set set;
-    uint32_t last_group;  /* the group of the unit that was added last */
-    bool last_is_write;   /* that unit is a write that needs an entry, and not a release */
     struct list fetching; /* the units in flight whose replies stream_fetch.c or split_script.c is completing */
     struct list barriers; /* each struct queue_barrier, oldest first */
     uint64_t wave;        /* the pacer's number for the requests in flight */
@@ -89,7 +88,13 @@ static inline struct pending_unit *first_unit(const struct list *units)
 
 static inline bool has_ask(const struct unit_route *route)
 {
-    return route->transaction == NULL && route->done == NULL;
+    return route->transaction == NULL && route->done == NULL && route->request == NULL;
+}
+
+/* Returns the reply slot of a unit that has a transaction or a request. */
+static inline uint64_t slot_of_route(const struct unit_route *route)
+{
+    return route->request != NULL ? route->request->slot : route->transaction->slot;
 }
 
 static inline uint64_t unit_work(const struct pending_unit *u)
@@ -107,7 +112,7 @@ static inline void change_work(struct client_queue *q, int64_t change)
 /* Returns true if later units may be sent while this one is in flight, and it while earlier ones are. */
 static inline bool unit_may_overlap(const struct pending_unit *u)
 {
-    return u->route.done == NULL && !u->route.may_hand_back && !u->route.service_ops && !u->route.alone && !u->is_large;
+    return u->route.done == NULL && !u->route.may_hand_back && !u->route.alone && !u->is_large;
 }
 
 /* --- overlapping_batches.c */

@@ -1,7 +1,8 @@
 /* Returns a command that the engine cannot complete to its handler (docs/internals/engine.md, "Streams").
  *
  * The handler runs again, with call.handed_back, once the client's earlier commands have been answered. It must not
- * use the client's queue, because the units there wait for its reply. */
+ * use the client's queue, because the units there wait for its reply. A lock or queue command, or a transaction, gets
+ * its result at that point instead, and then retries by itself. */
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/keyspace/host/node_execution.h"
@@ -42,7 +43,9 @@ static void drop_unit(struct pending_unit *take_u)
 {
     list_remove(&take_u->item.link);
     change_work(take_u->queue, -(int64_t)unit_work(take_u));
-    cache_ask_forget(take_u->queue->n, take_u->route.cookie);
+    if (has_ask(&take_u->route)) {
+        cache_ask_forget(take_u->queue->n, take_u->route.cookie);
+    }
     pending_unit_free(take_u);
 }
 
@@ -51,29 +54,66 @@ static void on_answered(struct conn *c)
     hand_back_end(cache_conn(c)->queue);
 }
 
-bool hand_back_begin(struct client_queue *q)
+/* Stops the queue until the command in a slot has been answered. */
+static void hold_queue(struct client_queue *q, struct conn *conn, uint64_t slot)
 {
-    /* Only further reads with BLOCK can follow one (pipeline_order.c). They would take entries that nobody receives. */
-    while (q->conn == 0 && !list_empty(&q->order.waiting) &&
-           (first_unit(&q->order.waiting)->handed_back || first_unit(&q->order.waiting)->route.may_block)) {
-        drop_unit(first_unit(&q->order.waiting));
-    }
-    if (list_empty(&q->order.waiting) || !first_unit(&q->order.waiting)->handed_back) {
-        return false;
-    }
-    struct conn *conn = conn_find(q->n, q->conn);
-    if (q->handed_back_unit != first_unit(&q->order.waiting)->item.number) {
-        buf_clear(&q->handed_back_result);
-    }
-    struct parked_call *p = park_command(q->n, conn, first_unit(&q->order.waiting));
-    drop_unit(first_unit(&q->order.waiting));
     q->order.in_flight++;
     q->wave = 0; /* The pacer must not wait for a client that may be blocked. */
     q->awaits_handler = true;
     client_queue_set_stalled(q, true);
-    pipeline_hold(conn, p->slot, on_answered);
-    parked_call_run(q->n, p);
-    return true;
+    pipeline_hold(conn, slot, on_answered);
+}
+
+/* Passes its result to the first unit, which has a request or a transaction. */
+static void hand_back_result(struct client_queue *q, struct conn *conn)
+{
+    struct node *n = q->n;
+    struct unit_route route = first_unit(&q->order.waiting)->route;
+    struct buf result = q->handed_back_result;
+    q->handed_back_result = (struct buf){0};
+    drop_unit(first_unit(&q->order.waiting));
+    if (conn != NULL) {
+        hold_queue(q, conn, slot_of_route(&route));
+    }
+    if (route.request != NULL) {
+        request_finish_detached(n, route.request, reply_result(buf_slice(&result)));
+    } else {
+        route.transaction->is_held = true;
+        transaction_finish(route.transaction, (struct reply){REPLY_REFUSED, buf_slice(&result)}, false);
+    }
+    buf_fini(&result);
+}
+
+bool hand_back_begin(struct client_queue *q)
+{
+    while (!list_empty(&q->order.waiting)) {
+        struct pending_unit *u = first_unit(&q->order.waiting);
+        if (!u->handed_back && !(u->route.may_block && q->conn == 0)) {
+            return false;
+        }
+        struct conn *conn = conn_find(q->n, q->conn);
+        if (q->handed_back_unit != u->item.number) {
+            buf_clear(&q->handed_back_result);
+        }
+        if (u->route.may_lack_topic && q->handed_back_result.len == 0) {
+            u->handed_back = false; /* Another unit has replaced its result, so it is sent again. */
+            return false;
+        }
+        if (u->route.may_lack_topic) {
+            hand_back_result(q, conn);
+        } else if (conn == NULL) {
+            drop_unit(u); /* It would take entries that nobody receives. */
+        } else {
+            struct parked_call *p = park_command(q->n, conn, u);
+            drop_unit(u);
+            hold_queue(q, conn, p->slot);
+            parked_call_run(q->n, p);
+        }
+        if (conn != NULL) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void hand_back_end(struct client_queue *q)

@@ -185,12 +185,14 @@ void route_queue_transaction(struct transaction *t)
                                .reads_only = !t->writes,
                                .skips_log = t->writes && !t->service_ops,
                                .service_ops = t->service_ops,
+                               .alone = t->service_ops && (!t->is_mixed || t->uses_session),
+                               .may_lack_topic = t->is_mixed,
                                .omitted_scripts = buf_slice(&t->omitted_scripts),
                                .transaction = t};
     /* The queue copies the unit, so the transaction need not hold these buffers while it waits. */
     struct buf keys = t->keys, steps = t->steps;
     t->keys = t->steps = (struct buf){0};
-    client_queue_add(t->n, t->conn, &unit, &route);
+    client_queue_add(t->n, t->is_held ? 0 : t->conn, &unit, &route);
     buf_fini(&keys);
     buf_fini(&steps);
 }
@@ -219,7 +221,10 @@ const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = transaction_
                                                        .add_watch = transaction_add_watch,
                                                        .add_step = transaction_add_step,
                                                        .place = split_transaction_place,
-                                                       .submit = transaction_submit};
+                                                       .submit = transaction_submit,
+                                                       .mixes_services = route_mixes_services,
+                                                       .accepts_joined = route_accepts_joined,
+                                                       .join = route_joined_request};
 
 /* --- Single commands */
 

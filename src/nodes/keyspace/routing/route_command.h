@@ -72,12 +72,6 @@ void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, u
 /* Runs a single-key read for this node itself. The reply goes to the struct cache_ask with this cookie. */
 void engine_read(struct node *n, const char *command, slice_t key, uint64_t cookie);
 
-/* Returns true if the call, a LOCK.RELEASE in this group, can share a commit with the write before it. */
-bool engine_takes_release(const struct call *c, uint32_t group);
-
-/* Queues such a release, which is encoded as `op`, behind that write, or sets c->again. */
-void engine_submit_release(struct call *c, uint32_t group, slice_t op);
-
 /* How EXEC submits a transaction to the engine (doors/transactions/transaction.h). */
 extern const struct transaction_format ENGINE_TRANSACTIONS;
 

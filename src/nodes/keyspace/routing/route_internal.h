@@ -39,4 +39,9 @@ void route_queue_transaction(struct transaction *t);
 /* Counts a command that has been routed in synaxis_cross_slot_total, if its keys have different slots. */
 void route_count_slots(struct call *c, const struct engine_call *e, enum metric_cross_slot kind);
 
+/* These implement mixes_services, accepts_joined and join of struct transaction_format (joined_commands.c). */
+bool route_mixes_services(const struct node *n, const struct conn *c);
+bool route_accepts_joined(struct call *c);
+void route_joined_request(struct call *c, struct request *take_r);
+
 #endif

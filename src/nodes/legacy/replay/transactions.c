@@ -88,7 +88,7 @@ static void apply_all(struct node *n, struct node_group *g, const struct applied
     }
     for (uint32_t i = 0; i < t->n; i++) {
         struct applied_op part = part_of(e, t, i);
-        part.is_validated = part.id == SERVICE_QUEUE;
+        part.part = part.id == SERVICE_QUEUE ? PART_VALIDATED : PART_OF_SCRIPT;
         t->parts[i].service->txn_ops->apply(n, g, &part, replies);
         if (part.id == SERVICE_LOCKS) {
             t->parts[i].service->txn_ops->finish(n, g, &part);

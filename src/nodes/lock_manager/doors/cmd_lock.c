@@ -6,7 +6,7 @@
 #include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/replicated/commands/service_commands.h"
 #include "nodes/doors/stats/slot_span.h"
-#include "nodes/keyspace/routing/route_command.h"
+#include "nodes/doors/transactions/transaction.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"
@@ -114,6 +114,9 @@ static void acquire(struct call *c, struct lock_arguments *o)
     struct request *r = own_request(c, group, op->wait_ms > 0);
     /* A group that does not know the session yet refuses the request, which is then sent again. */
     conn_slot(c->conn, c->slot)->may_retry = session_may_need_adoption(c->n, op->session, r->group);
+    if (c->transaction != NULL) {
+        c->transaction->uses_session |= op->session != 0 && r->group != 0;
+    }
     op->owner = default_owner(c, o, r->seq, &locks_of_node(c->n)->owner);
     submit(c, r, op, o->key);
 }
@@ -169,17 +172,8 @@ static void change_held(struct call *c, enum lock_op_kind kind)
     }
     struct lock_op *op = &a.op;
     uint32_t group = lock_home(c->n, c->argv[1]);
-    bool joins_engine = kind == LOCK_OP_RELEASE && a.key.len == 0 && engine_takes_release(c, group);
-    if (!call_take_turn(c, joins_engine)) {
-        return;
-    }
     op->user = op->idem.len > 0 ? access_id_user(c) : 0;
-    if (joins_engine && !MUTANT("RELEASE_OVERTAKE")) {
-        struct buf encoded = {0};
-        lock_op_encode(&encoded, op);
-        engine_submit_release(c, group, buf_slice(&encoded));
-        buf_fini(&encoded);
-    } else if (a.key.len == 0 && batcher_accepts(c, group, op)) {
+    if (a.key.len == 0 && batcher_accepts(c, group, op)) {
         batcher_add(c, group, op);
     } else {
         submit(c, own_request(c, group, op->wait_ms > 0), op, a.key);
@@ -261,14 +255,14 @@ static void handle_session_end(struct call *c)
 static const struct command ROWS[] = {
     {"LOCK.ACQUIRE", -3, CMD_WRITE | CMD_BLOCKING | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(LOCK_ACQUIRE), handle_lock_acquire, "lock",
      "Acquires a lock, or waits for it in order of arrival. Returns its lock_id and fencing token.",
-     "resource <SHARED | EXCLUSIVE> " OPTIONS_ACQUIRE, "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), lock_acquire_command, TRAIT_SCRIPTS_ONLY},
+     "resource <SHARED | EXCLUSIVE> " OPTIONS_ACQUIRE, "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), lock_acquire_command, TRAIT_SCRIPTS_ONLY, .may_join = lock_may_join_acquire},
     {"LOCK.ACQUIREALL", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_BLOCKING | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(LOCK_ACQUIRE), handle_lock_acquireall, "lock",
      "Acquires several locks atomically: all or none. With KEYSPACE=sharded, the resources must be in one Raft group.",
      "<SHARED | EXCLUSIVE> numresources resource [resource ...] " OPTIONS_ACQUIRE, "0.1.0", FEATURE_ENGINE, NAMES(3, 3, 1, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .reply_names = "resource"})},
     {"LOCK.RELEASE", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(LOCK_RELEASE), handle_lock_release, "lock", "Releases a lock by its lock_id or token, from any connection.",
-     "resource lock_id [IDEM id] [KEY secret]", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_release_command, TRAIT_SCRIPTS_ONLY | TRAIT_TAKES_TURN},
+     "resource lock_id [IDEM id] [KEY secret]", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_release_command, TRAIT_SCRIPTS_ONLY, .may_join = lock_may_join_release},
     {"LOCK.RENEW", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(LOCK_RENEW), handle_lock_renew, "lock", "Gives a held lock a new time to live.",
-     "resource lock_id [TTL milliseconds] [IDEM id] [KEY secret]", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_renew_command, TRAIT_SCRIPTS_ONLY},
+     "resource lock_id [TTL milliseconds] [IDEM id] [KEY secret]", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_renew_command, TRAIT_SCRIPTS_ONLY, .may_join = lock_may_join_renewal},
     {"LOCK.CONVERT", -4, CMD_WRITE | CMD_BLOCKING | CMD_TXN_OK | CMD_METRIC(LOCK_ACQUIRE), handle_lock_convert, "lock",
      "Upgrades a held lock to EXCLUSIVE, or downgrades it to SHARED, without releasing it. An upgrade may have to wait for the other holders.",
      "resource lock_id <SHARED | EXCLUSIVE> [WAIT milliseconds] [IDEM id] [KEY secret]", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), lock_convert_command, TRAIT_SCRIPTS_ONLY},

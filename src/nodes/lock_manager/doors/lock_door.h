@@ -121,4 +121,10 @@ void lock_info(struct node *n, struct buf *b);
 /* Updates the lock metrics in n->metrics before they are exported. `out` is not used. */
 void lock_metrics(struct node *n, struct buf *out);
 
+/* These implement command.may_join (joined_locks.c). */
+bool lock_may_join_acquire(struct call *c);
+bool lock_may_join_release(struct call *c);
+bool lock_may_join_renewal(struct call *c);
+bool lock_may_join_query(struct call *c);
+
 #endif

@@ -12,6 +12,12 @@ bool lock_batch_allows(const struct lock_op *op, uint32_t group, uint32_t cluste
            (op->session == 0 || group == 0) && (op->idem.len == 0 || cluster_version >= FEATURE_BATCHED_IDS);
 }
 
+bool lock_batch_must_resubmit(const struct lock_sm *sm, const struct lock_op *op)
+{
+    return op->idem.len > 0 && sm->waiting_idems.count > 0 &&
+           waiter_find_idem((struct lock_sm *)sm, op_idem(op)) != NULL;
+}
+
 uint32_t lock_batch_count(slice_t items)
 {
     return items.len > 0 ? items.ptr[0] : 0;
@@ -58,7 +64,7 @@ static void apply_next(struct lock_sm *sm, struct reader *r)
         sm->answers = &sm->batch_replies;
         lock_dispatch(sm, &op);
         sm->answers = NULL;
-    } else if (sm->waiting_idems.count > 0 && waiter_find_idem(sm, op_idem(&op)) != NULL) {
+    } else if (lock_batch_must_resubmit(sm, &op)) {
         buf_append_slice(&sm->batch_replies, LOCK_BATCH_RESUBMIT);
     } else {
         lock_run_step(sm, &op, &sm->batch_replies);

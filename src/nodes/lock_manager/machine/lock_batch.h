@@ -19,6 +19,9 @@ enum { LOCK_BATCH_OPS_MAX = 64 };
  * its own. WAIT and KEY need one, and so does a session that the group may not know yet. PERMITS is excluded too. */
 bool lock_batch_allows(const struct lock_op *op, uint32_t group, uint32_t cluster_version);
 
+/* Returns true if the reply to `op` is LOCK_BATCH_RESUBMIT. */
+bool lock_batch_must_resubmit(const struct lock_sm *sm, const struct lock_op *op);
+
 /* Returns the number of operations in `items`, which may be empty. */
 uint32_t lock_batch_count(slice_t items);
 

@@ -3,6 +3,7 @@
 #include "nodes/keyspace/host/full_disk_admission.h"
 #include "nodes/replicated/commands/service_commands.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/doors/write_queue.h"
 #include "nodes/queue_node/doors/queue_release.h"
 
 #include "nodes/doors/auth/access_check.h"
@@ -419,6 +420,9 @@ static void handle_queue_publish(struct call *c)
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_OR_CREATE);
     if (t != NULL && (c->n->disk_sharing.refused == 0 || !disk_refuses_early(c))) {
         publish_one(c, t, c->argv[2], &o, NULL, 0);
+        if (c->is_joined) {
+            write_batches_submit(c->n, c);
+        }
     }
 }
 
@@ -456,6 +460,9 @@ static void handle_queue_publishbatch(struct call *c)
             o.id = slice_of(id, batch_id.len + (size_t)snprintf(id + batch_id.len, sizeof id - batch_id.len, "/%u", i));
         }
         publish_one(c, t, c->argv[3 + i], &o, all, i);
+    }
+    if (c->is_joined) {
+        write_batches_submit(c->n, c);
     }
     gather_go(c->n, all);
 }
@@ -662,9 +669,9 @@ static const struct command ROWS[] = {
     {"QUEUE.DELETE", -2, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups. With ID, it fails with STALE unless QUEUE.INFO shows this id.", "topic [ID id]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message, and returns topic:partition:offset once a majority of the replicas has it on disk. Creates the topic if it does not exist. With NX, a repeated ID fails with DUPLICATE.",
-     "topic payload [KEY key] [IDEM call] [ID id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token] [OUTCOME milliseconds] [GROUP group] [UNIQUE name] [BATCH name] [AFTER name count]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), queue_publish_command, TRAIT_SCRIPTS_ONLY},
+     "topic payload [KEY key] [IDEM call] [ID id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token] [OUTCOME milliseconds] [GROUP group] [UNIQUE name] [BATCH name] [AFTER name count]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), queue_publish_command, TRAIT_SCRIPTS_ONLY, .may_join = topic_may_join},
     {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, and returns a result for each. With ID, the messages get the IDs id/0, id/1 and so on, so that the command is safe to repeat.",
-     "topic numpayloads payload [payload ...] [KEY key] [IDEM call] [ID id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token] [OUTCOME milliseconds] [GROUP group] [BATCH name]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES}), .expansion = publishbatch_expansion},
+     "topic numpayloads payload [payload ...] [KEY key] [IDEM call] [ID id] [NX [NONCE nonce]] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token] [OUTCOME milliseconds] [GROUP group] [BATCH name]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES}), .expansion = publishbatch_expansion, .may_join = topic_may_join},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",
      "Delivers messages to a consumer, which joins its consumer group automatically. A message is delivered again unless it is acknowledged in time. With SHARED, any idle consumer gets the next message, instead of each having its own partitions.",
      "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds] [SHARED] [PREVIOUS]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id"), .traits = TRAIT_TAKES_TURN},

@@ -53,13 +53,18 @@ bool multi_has_group(const struct multi *m, uint32_t raft_group)
     return false;
 }
 
-void send_control(struct multi *m, uint32_t raft_group, struct queue_control o)
+static struct request *control_request(struct multi *m, uint32_t raft_group, struct queue_control o)
 {
     struct request *r = multi_op(m, raft_group, QUEUE_OP_CONTROL, raft_group);
     o.topic = m->topic_id;
     o.group = buf_slice(&m->name);
     queue_put_control(&r->payload, &o);
-    request_submit(m->n, r);
+    return r;
+}
+
+void send_control(struct multi *m, uint32_t raft_group, struct queue_control o)
+{
+    request_submit(m->n, control_request(m, raft_group, o));
 }
 
 /* Adds a Raft group's count to m->sum. m->rows counts the Raft groups that know the consumer group. */
@@ -156,7 +161,9 @@ static void control_messages(struct call *c, enum control_action action, slice_t
     for (uint32_t g = 0; g < c->n->opt.groups; g++) {
         struct buf list = {0};
         if (put_messages_of_raft_group(&list, messages, c->argc - first, g) > 0) {
-            send_control(m, g, (struct queue_control){.action = action, .messages = buf_slice(&list)});
+            struct request *r =
+                control_request(m, g, (struct queue_control){.action = action, .messages = buf_slice(&list)});
+            c->is_joined ? call_submit(c, r) : request_submit(c->n, r);
         }
         buf_fini(&list);
     }
@@ -221,6 +228,12 @@ static void redrive_or_discard(struct call *c, bool discards)
             dead_letters_begin(c, t, &request);
         }
     }
+}
+
+/* Without IDs, the command first has to list the dead letters. */
+static bool letters_may_join(struct call *c)
+{
+    return c->argc > ARG_VALUE && slice_ieq(c->argv[ARG_OPTION], "ID") && topic_may_join(c);
 }
 
 static void handle_queue_redrive(struct call *c)
@@ -328,11 +341,13 @@ static const struct command ROWS[] = {
      "Deletes up to 10,000 delayed, waiting or dead messages for all consumer groups, and returns how many. It skips "
      "those in flight, unless FORCE is given. "
      "After an error, some may have been deleted.",
-     "topic [FORCE] id [id ...]", "0.8.0", FEATURE_QUEUE_CONTROL, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic [FORCE] id [id ...]", "0.8.0", FEATURE_QUEUE_CONTROL, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
+     .may_join = topic_may_join},
     {"QUEUE.PROMOTE", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_promote, "queue",
      "Makes up to 10,000 delayed or retrying messages ready now, and returns how many. "
      "After an error, some may have been promoted.",
-     "topic [GROUP group] ID id [id ...]", "0.10.0", FEATURE_RETRY_ORDER, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic [GROUP group] ID id [id ...]", "0.10.0", FEATURE_RETRY_ORDER, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
+     .may_join = topic_may_join},
     {"QUEUE.DLQ", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_dlq, "queue",
      "Lists up to COUNT dead letters of a consumer group (100 by default), in the order in which they died. "
      "For the next page, pass the last one's cursor to AFTER. Only an empty page marks the end.",
@@ -340,13 +355,14 @@ static const struct command ROWS[] = {
      HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
     {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue",
      "Makes dead letters available again, and returns how many: all, the first COUNT, or those with the given IDs.",
-     "topic GROUP group [COUNT count | ID id [id ...]]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group [COUNT count | ID id [id ...]]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
+     .may_join = letters_may_join},
     {"QUEUE.DISCARD", -4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE),
      handle_queue_discard, "queue",
      "Deletes dead letters of a consumer group, and returns how many: all, those that QUEUE.DLQ lists with the same "
      "COUNT, or those with the given IDs. After an error, some may have been deleted.",
      "topic GROUP group [COUNT count | ID id [id ...]]", "0.8.0", FEATURE_QUEUE_CONTROL,
-     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .may_join = letters_may_join},
     {"QUEUE.LIMIT", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_limit, "queue",
      "Limits a consumer group's messages in flight, and its rate of deliveries. An omitted limit is kept, and 0 "
      "removes one. "

@@ -41,7 +41,7 @@ static void settle(struct call *c, struct topic_ref *t, slice_t group, const str
         w->settlement.reason = buf_slice(&m->side);
         write_queue_add(c, w);
     }
-    if (c->transaction != NULL) {
+    if (c->transaction != NULL || c->is_joined) {
         write_batches_submit(c->n, c);
     }
     multi_begin(m);
@@ -357,12 +357,12 @@ static void handle_queue_forget(struct call *c)
 
 static const struct command ROWS[] = {
     {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries, so that the consumer group does not receive their messages again. Returns their number, or fails with STALERECEIPT if none of the receipts is valid. Options apply to the receipt before them.",
-     "topic GROUP group receipt [RESULT result [TYPE type]] [OUTCOME milliseconds] [EARLY] [receipt ...]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_ack_command, TRAIT_SCRIPTS_ONLY},
+     "topic GROUP group receipt [RESULT result [TYPE type]] [OUTCOME milliseconds] [EARLY] [receipt ...]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_ack_command, TRAIT_SCRIPTS_ONLY, .may_join = topic_may_join},
     {"QUEUE.NACK", -5, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(NACK), handle_queue_nack, "queue",
      "Rejects a delivery, so that the message is delivered again, optionally after a delay. With SILENT, the attempt is not counted. With FATAL, the message becomes a dead letter at once.",
-     "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_nack_command, TRAIT_SCRIPTS_ONLY},
+     "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_nack_command, TRAIT_SCRIPTS_ONLY, .may_join = topic_may_join},
     {"QUEUE.EXTEND", -6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Sets the visibility deadline of a delivery to the given number of milliseconds from the present, and may store its progress.",
-     "topic GROUP group receipt milliseconds [PROGRESS progress]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_extend_command, TRAIT_SCRIPTS_ONLY},
+     "topic GROUP group receipt milliseconds [PROGRESS progress]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_extend_command, TRAIT_SCRIPTS_ONLY, .may_join = topic_may_join},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
      "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds). A bare number from 10^12 on is a time. A time in another unit is refused. "
      "A seek backwards drops nothing. A seek forwards skips the earlier messages that had no DELAY and were never delivered, and END skips all but dead letters.",

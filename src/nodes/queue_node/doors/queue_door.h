@@ -123,6 +123,8 @@ enum topic_want {
 };
 /* The row of a topic. NULL: the call was put off until it is known (c->later), or answered with an error. */
 struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want);
+/* Implements command.may_join for a command on the topic argv[1], which must be known and in one Raft group. */
+bool topic_may_join(struct call *c);
 /* Checks the length of a topic's name. The stream of a key may have a longer one than QUEUE.CREATE accepts. */
 bool arg_topic(struct call *c, slice_t name, enum topic_want want);
 /* Returns true if streams are on the cache's nodes and topics are not. Their names are then independent. */

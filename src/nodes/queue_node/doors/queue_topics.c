@@ -121,6 +121,16 @@ bool call_names_queue(const struct call *c, slice_t name)
     return t != NULL && t->state == TOPIC_KNOWN && !t->config.stream;
 }
 
+bool topic_may_join(struct call *c)
+{
+    const struct topic_ref *t = call_names_queue(c, c->argv[1]) ? call_topic_named(c, c->argv[1]) : NULL;
+    bool is_in_one_group = t != NULL && list_empty(&t->put_off);
+    for (uint32_t p = 1; is_in_one_group && p < t->config.partitions; p++) {
+        is_in_one_group = t->groups[p] == t->groups[0];
+    }
+    return is_in_one_group;
+}
+
 struct topic_ref *topic_by_id(struct node *n, uint64_t id)
 {
     struct map_node *m = map_find(&queue_doors(n)->topics_by_id, hash_u64(id), &id, id_eq);
@@ -502,6 +512,13 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
     struct topic_ref *t = call_topic_named(c, name);
     if (c->transaction != NULL) {
         return topic_in_transaction(c, t, want);
+    }
+    if (c->is_joined && (t->state != TOPIC_KNOWN || want == WANT_FRESH)) { /* It cannot keep its place while it waits for a row. */
+        c->is_joined = false;
+        c->conn->order.joins_left = 0;
+        if (!call_alone(c)) {
+            return NULL;
+        }
     }
     if (t->state == TOPIC_KNOWN && want == WANT_FRESH && c->deferred == NULL) {
         struct request *r = topic_row_request(c->n, t, done_fresh);

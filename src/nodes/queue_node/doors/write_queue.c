@@ -23,6 +23,7 @@ enum { WRITE_HEAD_BYTES = 40 };
 struct write_queue {
     struct list link; /* in queue_doors.writes_ready, .writes_paused or .writes_in_flight */
     conn_id_t conn;
+    uint64_t joined_end; /* 1 plus the slot of its one command, if that is joined or in a transaction; otherwise 0 */
     bool settles;
     bool met_busy_leader; /* The latest of its writes to be answered has failed with BUSY. */
     struct send_order order;
@@ -67,7 +68,7 @@ static void free_if_empty(struct node *n, struct write_queue *q)
 {
     if (send_order_is_idle(&q->order)) {
         struct conn *c = conn_find(n, q->conn);
-        if (c != NULL) {
+        if (c != NULL && queue_conn(c)->writes[q->settles] == q) {
             queue_conn(c)->writes[q->settles] = NULL;
         }
         list_remove(&q->link);
@@ -271,7 +272,7 @@ void write_batches_submit(struct node *n, struct call *c)
         }
         gather_await(&b->gather, r, b->group);
         gather_go(n, &b->gather);
-        c != NULL ? transaction_add_request(c, r) : request_submit(n, r);
+        c != NULL ? call_submit(c, r) : request_submit(n, r);
     }
 }
 
@@ -294,9 +295,11 @@ void write_queue_add(struct call *c, struct queued_write *take_w)
 {
     bool settles = take_w->consumer_group.len > 0;
     struct write_queue *q = queue_conn(c->conn)->writes[settles];
-    if (q == NULL) {
+    /* A joined command has a queue of its own, so that its retry does not wait for the commands that wait for it. */
+    uint64_t joined_end = c->is_joined || c->transaction != NULL ? c->slot + 1 : 0;
+    if (q == NULL || q->joined_end != joined_end) {
         q = queue_conn(c->conn)->writes[settles] = xmalloc(sizeof *q);
-        *q = (struct write_queue){.conn = c->conn->id, .settles = settles};
+        *q = (struct write_queue){.conn = c->conn->id, .settles = settles, .joined_end = joined_end};
         list_init(&q->link);
         send_order_init(&q->order);
     }
@@ -313,7 +316,7 @@ void write_queue_add(struct call *c, struct queued_write *take_w)
     send_order_add(&q->order, &take_w->item);
     c->n->pending_work += work_of(take_w);
     c->later = true;
-    if (c->transaction != NULL) {
+    if (joined_end != 0) {
         add_to_batch(c->n, take_w, true);
     } else if (!settles) {
         id_check_begin(c->n, take_w);

@@ -36,10 +36,11 @@ struct queued_write {
 };
 
 /* Appends a write to the queue of the call's connection, and holds its topic, which must be known. The write is
- * executed even if the connection closes. In a transaction, call write_batches_submit() before the handler returns. */
+ * executed even if the connection closes. In a transaction or a joined call, call write_batches_submit() before the
+ * handler returns. */
 void write_queue_add(struct call *c, struct queued_write *take_w);
 
-/* Turns the open batches into requests. They join the transaction of `c`, or are sent if `c` is NULL. */
+/* Turns the open batches into requests. They go to call_submit(), or are sent if `c` is NULL. */
 void write_batches_submit(struct node *n, struct call *c);
 
 /* These are the hooks of struct service_api. Flushing sends all writes that may leave now. */

@@ -56,14 +56,14 @@ enum tenant_level part_level(const struct queue_sm *sm, const struct partition *
     return level > sm->memory_level ? level : sm->memory_level;
 }
 
-void queue_sm_set_validated(struct queue_sm *sm, bool is_validated)
+void queue_sm_set_part(struct queue_sm *sm, enum part_kind part)
 {
-    sm->is_validated = is_validated;
+    sm->part = part;
 }
 
 bool budget_exempts_message(const struct queue_sm *sm, const struct partition *p, const struct publish_item *it)
 {
-    return sm->is_validated || (it->flags & MESSAGE_CREATED_TOPIC && p->published == 0);
+    return sm->part == PART_VALIDATED || (it->flags & MESSAGE_CREATED_TOPIC && p->published == 0);
 }
 
 void budget_put_disk_refusal(struct buf *out, uint32_t database, enum tenant_level level)

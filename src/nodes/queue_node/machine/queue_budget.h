@@ -38,8 +38,8 @@ enum tenant_level part_level(const struct queue_sm *sm, const struct partition *
  * With `must_shrink`, the published messages must also take no more memory than the acknowledgements free. */
 uint32_t queue_txn_drained_databases(const struct queue_sm *sm, slice_t all, bool must_shrink);
 
-/* Says whether queue_sm_validate() has accepted the operations that are applied from now on. */
-void queue_sm_set_validated(struct queue_sm *sm, bool is_validated);
+/* Says who has checked the operations that are applied from now on. */
+void queue_sm_set_part(struct queue_sm *sm, enum part_kind part);
 
 /* Returns true if a message was admitted with its transaction or with its topic, so that no level refuses it. */
 bool budget_exempts_message(const struct queue_sm *sm, const struct partition *p, const struct publish_item *it);

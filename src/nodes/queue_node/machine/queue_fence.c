@@ -123,7 +123,7 @@ bool queue_is_fenced(const struct queue_sm *sm, const struct publish_item *it, u
 
 bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest)
 {
-    bool stood = sm->replies != NULL; /* in a transaction: looked at before it gave the lock to whoever waits (queue_txn.c) */
+    bool stood = sm->replies != NULL && sm->part != PART_ALONE; /* in a transaction: looked at before it gave the lock to whoever waits (queue_txn.c) */
     if (!stood && queue_is_fenced(sm, it, newest)) {
         return true;
     }

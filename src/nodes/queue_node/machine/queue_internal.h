@@ -323,7 +323,7 @@ struct queue_sm {
     uint64_t key_memory[DATABASES]; /* each database's part of those two; also recomputed */
     uint8_t memory_level;      /* enum queue_memory_level, for all databases */
     struct tenant_levels levels; /* a copy of the group's recorded levels */
-    bool is_validated;         /* during a step of a transaction that queue_sm_validate has accepted */
+    enum part_kind part;       /* of the step that queue_sm_apply_txn is applying; otherwise PART_OF_SCRIPT */
     bool in_command;           /* during queue_sm_execute */
     uint64_t flushed_serial;   /* streams whose partition has a lower serial are deleted, and wait to be freed */
     struct vec spilled;        /* uint8_t *, owned: bodies that queue_out.appended of the last apply points to */

@@ -507,7 +507,7 @@ static enum publish_status publish_one(struct queue_sm *sm, struct partition *p,
     }
     /* Commands, scripts and transactions have been admitted as a whole (replicated/engine/disk_admission.h). */
     uint8_t disk_level = sm->levels.disk[t->database];
-    if (disk_level != LEVEL_AMPLE && sm->replies == NULL && !sm->in_command && !budget_exempts_message(sm, p, it)) {
+    if (disk_level != LEVEL_AMPLE && (sm->replies == NULL || sm->part == PART_ALONE) && !sm->in_command && !budget_exempts_message(sm, p, it)) {
         return disk_level == LEVEL_SCARCE ? PUBLISH_NO_CHUNKS : PUBLISH_NO_DISK;
     }
     if (sm->opt.full != NULL && sm->opt.full(sm->opt.assigned_arg, before)) {

@@ -9,6 +9,7 @@
 #ifndef SYN_NODES_QUEUE_QUEUE_SM_H
 #define SYN_NODES_QUEUE_QUEUE_SM_H
 
+#include "nodes/state_machine/applied_op.h"
 #include "nodes/state_machine/dedup.h"
 #include "nodes/state_machine/horizon.h"
 #include "utils/buf.h"
@@ -365,6 +366,11 @@ void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t
  * delivery is open; why: else a RESP error. replies: u32 length and the reply of each. */
 void queue_txn_add(struct buf *all, slice_t op);
 void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg); /* that it names */
+/* Returns a reader of the length-prefixed operations in `all`, which has failed if `all` is a single operation. */
+struct reader queue_txn_steps(slice_t all);
+/* Reads the topic of a PUBLISH, SETTLE or CONTROL operation. Returns false for any other. */
+bool queue_op_topic(slice_t op, uint64_t *topic);
+bool queue_sm_has_topic(const struct queue_sm *sm, uint64_t topic);
 bool queue_txn_publishes(slice_t all); /* false, too, of what is no transaction's */
 bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin); /* each of them: queue_authorize.h */
 bool queue_sm_validate(const struct queue_sm *sm, slice_t all, struct buf *why);

@@ -20,7 +20,7 @@ void queue_txn_add(struct buf *all, slice_t op)
     buf_put_bytes(all, op);
 }
 
-static struct reader steps_of(slice_t all)
+struct reader queue_txn_steps(slice_t all)
 {
     struct reader r = reader_of(all);
     r.ok = reader_u8(&r) == NO_KIND && r.ok;
@@ -29,7 +29,7 @@ static struct reader steps_of(slice_t all)
 
 bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin)
 {
-    struct reader r = steps_of(all);
+    struct reader r = queue_txn_steps(all);
     bool ok = r.ok;
     while (ok && reader_left(&r) > 0) {
         slice_t op = reader_bytes(&r);
@@ -47,15 +47,16 @@ static bool next_step(struct reader *r, struct step *s)
 {
     slice_t op = reader_bytes(r);
     s->body = reader_of(op);
-    bool valid = r->ok && queue_get_head(&s->body, &s->head) &&
-                 (s->head.kind == QUEUE_OP_PUBLISH || s->head.kind == QUEUE_OP_SETTLE);
+    bool valid =
+        r->ok && queue_get_head(&s->body, &s->head) &&
+        (s->head.kind == QUEUE_OP_PUBLISH || s->head.kind == QUEUE_OP_SETTLE || s->head.kind == QUEUE_OP_CONTROL);
     s->head.req = (struct request_id){0}; /* Deduplication applies to the whole transaction, not to its steps. */
     return valid;
 }
 
 bool queue_txn_publishes(slice_t all)
 {
-    struct reader r = steps_of(all);
+    struct reader r = queue_txn_steps(all);
     struct step s;
     bool any = false;
     while (!any && r.ok && reader_left(&r) > 0 && next_step(&r, &s)) {
@@ -70,17 +71,35 @@ static bool fail_no_topic(struct buf *why)
     return false;
 }
 
+bool queue_op_topic(slice_t op, uint64_t *topic)
+{
+    struct reader r = reader_of(op);
+    struct queue_head head;
+    struct publish_item it;
+    if (!queue_get_head(&r, &head)) {
+        return false;
+    }
+    if (head.kind != QUEUE_OP_PUBLISH) {
+        *topic = reader_u64(&r);
+        return r.ok && (head.kind == QUEUE_OP_SETTLE || head.kind == QUEUE_OP_CONTROL);
+    }
+    /* All messages of a PUBLISH step have the same topic, so only the first is read. */
+    bool has_message = reader_u32(&r) > 0 && queue_get_item(&r, &it);
+    *topic = has_message ? it.topic : 0;
+    return has_message;
+}
+
+bool queue_sm_has_topic(const struct queue_sm *sm, uint64_t topic)
+{
+    return topic_live(sm, topic) != NULL;
+}
+
 void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg)
 {
-    struct reader r = steps_of(all);
-    struct step s;
-    while (reader_left(&r) > 0 && next_step(&r, &s)) {
-        struct publish_item it;
-        if (s.head.kind == QUEUE_OP_SETTLE) {
-            fn(arg, reader_u64(&s.body));
-            /* All messages of a PUBLISH step have the same topic, so only the first is read. */
-        } else if (reader_u32(&s.body) > 0 && queue_get_item(&s.body, &it)) {
-            fn(arg, it.topic);
+    uint64_t topic;
+    for (struct reader r = queue_txn_steps(all); r.ok && reader_left(&r) > 0;) {
+        if (queue_op_topic(reader_bytes(&r), &topic)) {
+            fn(arg, topic);
         }
     }
 }
@@ -144,9 +163,11 @@ static void balance_publish(const struct queue_sm *sm, struct reader r, struct b
 uint32_t queue_txn_drained_databases(const struct queue_sm *sm, slice_t all, bool must_shrink)
 {
     struct balance b = {.must_shrink = must_shrink};
-    struct reader r = steps_of(all);
+    struct reader r = queue_txn_steps(all);
     for (struct step s; sm->cluster_version >= FEATURE_TENANTS && reader_left(&r) > 0 && next_step(&r, &s);) {
-        s.head.kind == QUEUE_OP_PUBLISH ? balance_publish(sm, s.body, &b) : balance_settle(sm, s.body, &b);
+        if (s.head.kind != QUEUE_OP_CONTROL) {
+            s.head.kind == QUEUE_OP_PUBLISH ? balance_publish(sm, s.body, &b) : balance_settle(sm, s.body, &b);
+        }
     }
     offset_set_fini(&b.seen);
     uint32_t drained = 0;
@@ -266,14 +287,15 @@ static bool validate_settle(const struct queue_sm *sm, struct reader r, struct b
 
 bool queue_sm_validate(const struct queue_sm *sm, slice_t all, struct buf *why)
 {
-    struct reader r = steps_of(all);
+    struct reader r = queue_txn_steps(all);
     struct step s;
     bool valid = r.ok;
     uint32_t before = 0;
     struct draining d = {.all = all, .batches.row_bytes = sizeof(struct index_row)};
     while (valid && reader_left(&r) > 0) {
-        valid = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? validate_publish(sm, s.body, &d, &before, why)
-                                                                      : validate_settle(sm, s.body, why));
+        valid = next_step(&r, &s) && s.head.kind != QUEUE_OP_CONTROL &&
+                (s.head.kind == QUEUE_OP_PUBLISH ? validate_publish(sm, s.body, &d, &before, why)
+                                                 : validate_settle(sm, s.body, why));
     }
     rows_clear(&d.batches);
     if (!valid && why->len == 0) {
@@ -285,7 +307,7 @@ bool queue_sm_validate(const struct queue_sm *sm, slice_t all, struct buf *why)
 void queue_sm_apply_txn(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
                         struct queue_out *out, struct buf *replies)
 {
-    struct reader r = steps_of(all);
+    struct reader r = queue_txn_steps(all);
     struct step s;
     queue_apply_begin(sm, index, term, time_ms, 0, all, out);
     while (reader_left(&r) > 0 && next_step(&r, &s)) {

@@ -19,6 +19,7 @@
 #include "nodes/replicated/engine/scripting.h"
 #include "nodes/replicated/engine/unit_notes.h"
 #include "nodes/replicated/engine/writer.h"
+#include "utils/errors.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -212,7 +213,7 @@ static void run_service_op(struct execution *x, const struct step *s, bool is_va
     }
     struct buf part = {0};
     add_to_part(&part, s);
-    writer_apply_part(writer_of(x), s->service, buf_slice(&part), is_validated, out);
+    writer_apply_part(writer_of(x), s->service, buf_slice(&part), is_validated ? PART_VALIDATED : PART_OF_SCRIPT, out);
     buf_fini(&part);
 }
 
@@ -370,9 +371,18 @@ static enum unit_status check_services(struct execution *x, uint32_t services, s
         if (!unit_service_part(x->current.unit, service, &part)) {
             status = refuse_malformed(out);
         } else if (service == SERVICE_QUEUE) {
+            size_t at = out->len;
+            enum error_word word;
             status = queue_sm_validate(x->env.queue, buf_slice(&part), out) ? UNIT_DONE : UNIT_REFUSED;
+            x->current.is_retried = status == UNIT_REFUSED && x->env.version >= FEATURE_MIXED_BATCHES &&
+                                    error_find(slice_of(out->ptr + at, out->len - at), &word) && word == ERROR_NOTOPIC;
         } else {
             enum lock_txn_verdict verdict = lock_sm_validate(x->env.locks, buf_slice(&part), out);
+            /* Registering a session repeats the whole batch, so a node sends such a transaction alone. */
+            if (verdict == LOCK_TXN_NEEDS_SESSION && x->shares_batch) {
+                refuse_malformed(out);
+                verdict = LOCK_TXN_REFUSED;
+            }
             status = verdict == LOCK_TXN_OK        ? UNIT_DONE
                      : verdict == LOCK_TXN_REFUSED ? UNIT_REFUSED
                                                    : UNIT_UNREGISTERED;
@@ -451,6 +461,9 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         return refuse_malformed(out);
     }
     enum unit_status status = check_services(x, services, out);
+    if (services != 0 && x->env.version >= FEATURE_MIXED_BATCHES) {
+        x->current.reads_cached_state |= execution_follows_client(x);
+    }
     if (status != UNIT_DONE || changed) {
         return status != UNIT_DONE ? status : UNIT_WATCH_FAILED;
     }
@@ -513,7 +526,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
     return status;
 }
 
-static enum unit_status run_single(struct execution *x, struct buf *out)
+static enum unit_status run_single(struct execution *x, const struct batch *b, struct buf *out)
 {
     struct unit_state *u = &x->current;
     struct reader r = reader_of(u->unit->steps);
@@ -523,8 +536,9 @@ static enum unit_status run_single(struct execution *x, struct buf *out)
         undo_log_end(x, false);
         return UNIT_DONE;
     }
-    if (single && s.kind == STEP_SERVICE_OP && execute_release(x, &s, out)) {
-        return UNIT_DONE;
+    if (single && s.kind == STEP_SERVICE_OP) {
+        enum unit_status status = execute_joined(x, b, &s, out);
+        return status != UNIT_REFUSED ? status : refuse_malformed(out);
     }
     const struct command *cmd = single && s.kind == STEP_COMMAND ? step_command(x, &s) : NULL;
     if (cmd == NULL) {
@@ -534,6 +548,13 @@ static enum unit_status run_single(struct execution *x, struct buf *out)
     run_command(x, cmd, &s, out);
     undo_log_end(x, u->reversible && u->exhausted != EXHAUSTED_NOTHING);
     return u->handed_back ? UNIT_HANDED_BACK : u->needs_entries ? UNIT_NEEDS_ENTRIES : UNIT_DONE;
+}
+
+bool execution_follows_client(const struct execution *x)
+{
+    bool follows =
+        x->env.version >= FEATURE_MIXED_BATCHES ? x->client_has_written : !(x->current.unit->flags & UNIT_NEW_CLIENT);
+    return follows && !MUTANT("RELEASE_BARRIER");
 }
 
 static void finish_services(struct execution *x)
@@ -603,7 +624,7 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
     bool has_scripts = u->unit->flags & UNIT_SCRIPTS;
     enum unit_status status = has_scripts ? scripts_begin_unit(x, out) : UNIT_DONE;
     if (status == UNIT_DONE) {
-        status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, out);
+        status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, b, out);
         /* A blocking pop limits its own reply, which its result wraps in another format. */
         if ((out->len - body > UNIT_REPLY_BYTES || u->exhausted == EXHAUSTED_REPLY) &&
             u->unit->steps.ptr[0] != STEP_HANDOVER) {

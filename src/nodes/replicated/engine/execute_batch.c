@@ -149,7 +149,8 @@ static void charge_unit(struct execution *x, struct batch_budget *budget, enum u
 {
     const struct unit_state *u = &x->current;
     /* The client's later writes could delete the entries that its node has yet to fetch. */
-    budget->client_waits = status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && in_entry(x));
+    budget->client_waits = status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && in_entry(x)) ||
+                           (u->is_retried && !MUTANT("MIXED_NO_TOPIC"));
     x->is_unfinished |= budget->client_waits || result_bytes >= LARGE_RESULT_BYTES;
     uint64_t taken = u->work_left < budget->unit_work ? (uint64_t)(budget->unit_work - u->work_left) : 0;
     budget->work += taken > u->refunded_work ? taken - u->refunded_work : 0;
@@ -170,6 +171,8 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     uint32_t prefetched = prefetch_keys(x, r);
     uint8_t all_flags = 0;
     uint32_t client = 0;
+    struct reader first = r;
+    x->shares_batch = reader_bytes(&first).len > 0 && reader_left(&first) > 0;
     uint64_t cause = write_cause(b->req, client);
     for (struct unit u; batch_next_unit(&r, &u);) {
         size_t at = results->len;
@@ -178,6 +181,9 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         x->current = (struct unit_state){.unit = &u, .work_left = budget.unit_work + (int64_t)u.steps.len / 4};
         x->current.is_pipelined = is_pipelined(&u, r);
         x->client_fetches &= !(u.flags & UNIT_NEW_CLIENT);
+        if (u.flags & UNIT_NEW_CLIENT) {
+            x->client_has_written = guard_after(&u) != 0; /* Without a guard, all its earlier units are settled. */
+        }
         size_t written = x->other_writes.len;
         if (u.flags & UNIT_NEW_CLIENT && in_entry(x)) {
             cause = write_cause(b->req, ++client);
@@ -197,6 +203,8 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
             return false;
         }
         charge_unit(x, &budget, status, results->len - at);
+        x->client_has_written |=
+            x->current.changed && (u.flags & UNIT_TRANSACTION || u.steps.ptr[0] != STEP_SERVICE_OP);
         x->client_fetches |= status == UNIT_NEEDS_ENTRIES;
         if (x->other_writes.len > written) {
             report_writes(x, written);

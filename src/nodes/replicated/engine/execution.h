@@ -61,6 +61,7 @@ struct unit_state {
     bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
+    bool is_retried;         /* It has found no topic, and its node will retry it before the client continues. */
     bool needs_log;          /* see command_lacks_entry(); it is also set in an entry */
     bool is_tentative;       /* it runs a write or script outside the log, and gives up instead of reaching a limit */
     bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
@@ -135,8 +136,10 @@ struct execution {
     bool client_fetches;
     /* A unit of the batch has been postponed, or has a large or incomplete reply. No guard may pass after it. */
     bool is_unfinished;
-    bool is_repeated_read; /* The batch is read at the time of an earlier attempt (reads_may_repeat). */
-    bool long_read_waits;  /* a read of the batch has been deferred for lack of room for its long reply */
+    bool shares_batch;       /* The batch has several units. */
+    bool client_has_written; /* An earlier unit of this client may have changed a key, and has not been answered. */
+    bool is_repeated_read;   /* The batch is read at the time of an earlier attempt (reads_may_repeat). */
+    bool long_read_waits;    /* a read of the batch has been deferred for lack of room for its long reply */
     struct undo_log undo;
     struct buf stream_names; /* those that the current script has used in a stream group (script_placement.c) */
     struct buf open_names;   /* see redirection.names */
@@ -219,9 +222,12 @@ static inline void execution_count_change(struct execution *x)
 /* Executes the current unit, appends its result, and returns its status. */
 enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out);
 
-/* Executes a STEP_SERVICE_OP that is the only step of the current unit, and appends its reply. Returns false, having
- * done nothing, unless it is a valid release of a lock. */
-bool execute_release(struct execution *x, const struct step *s, struct buf *out);
+/* Executes a STEP_SERVICE_OP that is the only step of the current unit, and appends its result. Returns UNIT_REFUSED,
+ * having done nothing, if the step is not valid there. */
+enum unit_status execute_joined(struct execution *x, const struct batch *b, const struct step *s, struct buf *out);
+
+/* Returns true if whoever sees the current unit's effect must first see a write that its client has pipelined. */
+bool execution_follows_client(const struct execution *x);
 
 /* Appends the result of a unit that is not executed now, and that its node will resend. With UNIT_REFUSED, the
  * result is instead the error that its reply would be too large, and with UNIT_DONE it is that of a guard. */

@@ -40,7 +40,7 @@ bool batch_receive(const struct engine_machine *m, uint32_t version, slice_t op,
 {
     return batch_locate_units(m, version, op, in) &&
            ((in->b.flags & (BATCH_PART | BATCH_UPLOADED) && in->upload == NULL) ||
-            batch_units_are_valid(&in->b, version_limits(version)));
+            batch_units_are_valid(&in->b, version));
 }
 
 void batch_put_declared_keys(const struct batch *b, uint8_t flags, struct buf *out)
@@ -62,9 +62,11 @@ bool batch_service_request(const struct batch *b, uint8_t service, struct buf *p
 {
     struct reader units = reader_of(b->units);
     struct buf part = {0};
-    struct unit u;
-    bool any = b->flags & BATCH_SERVICE_OPS && service_has_steps(service) && batch_next_unit(&units, &u) &&
-               unit_service_part(&u, service, &part) && part.len > 0;
+    bool any = b->flags & BATCH_SERVICE_OPS && service_has_steps(service);
+    for (struct unit u; any && batch_next_unit(&units, &u);) {
+        any = unit_service_part(&u, service, &part);
+    }
+    any = any && part.len > 0;
     buf_clear(payload);
     if (any) {
         buf_put_u8(payload, service);

@@ -25,6 +25,7 @@
  * as `bytes`. If bit 7 of the status is set, messages for that node's log follow as `bytes` (`unit_notes.h`). */
 #include "nodes/replicated/engine/unit.h"
 
+#include "nodes/replicated/cluster_features.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/limits.h"
@@ -86,8 +87,9 @@ bool batch_decode_head(slice_t op, struct batch *b)
     return r.ok && b->req.origin != 0;
 }
 
-bool batch_units_are_valid(const struct batch *b, const struct version_limits *limits)
+bool batch_units_are_valid(const struct batch *b, uint32_t version)
 {
+    const struct version_limits *limits = version_limits(version);
     uint32_t n = 0;
     for (slice_t rest = b->units, bytes; rest.len > 0; n++) {
         struct unit u;
@@ -96,7 +98,7 @@ bool batch_units_are_valid(const struct batch *b, const struct version_limits *l
             return false;
         }
     }
-    return n > 0 && n <= (b->flags & BATCH_SERVICE_OPS ? 1 : LIMIT_BATCH_UNITS);
+    return n > 0 && n <= (b->flags & BATCH_SERVICE_OPS && version < FEATURE_MIXED_BATCHES ? 1 : LIMIT_BATCH_UNITS);
 }
 
 /* These two write into space that has been reserved, and return the position after what they wrote. */

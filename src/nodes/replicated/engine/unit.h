@@ -11,7 +11,7 @@
 
 enum batch_flags {
     BATCH_SCRIPTS = 1,       /* Some unit has UNIT_SCRIPTS. */
-    BATCH_SERVICE_OPS = 2,   /* The batch is a single unit, a transaction with a STEP_SERVICE_OP. */
+    BATCH_SERVICE_OPS = 2,   /* Some unit has a STEP_SERVICE_OP. Below cluster version 13, it is the only unit. */
     BATCH_AWAITS_BUDGET = 4, /* The leader proposes the batch only while the group has budget for scripts. */
     BATCH_FREES = 8,         /* No unit makes the data larger, so a nearly full disk accepts the batch. */
     /* From cluster version 9 on, the head of these two is followed by a struct upload_part instead of units. */
@@ -62,8 +62,8 @@ struct unit {
 
 enum step_kind {
     STEP_COMMAND = 1,
-    /* A lock or queue operation, which the command's handler encoded (struct txn_ops). Outside a transaction, it must
-     * release a lock. */
+    /* A lock or queue operation, which the command's handler encoded (struct txn_ops). Outside a transaction, it is
+     * the only step of its unit (execute_joined.c). */
     STEP_SERVICE_OP,
     STEP_WATCH,    /* A condition of the transaction: the key has not changed since an entry. */
     STEP_HANDOVER, /* An operation for a blocking pop (handover.h). It is the only step of its unit. */
@@ -104,7 +104,7 @@ enum unit_status {
     UNIT_AWAITS_ROOM,   /* The unit is a read whose long reply the node has no room for. It must be sent again. */
     UNIT_NEEDS_LOG,     /* The unit was sent as a read, but makes a change or is long. It needs an entry. */
     UNIT_REDIRECTED,    /* The script needs another group. The body is a struct redirection. */
-    UNIT_HANDED_BACK,   /* The command has delivered nothing, and its handler must take over (hand_back.c). */
+    UNIT_HANDED_BACK,   /* The command has had no effect, and its handler must take over (hand_back.c). */
     UNIT_UNREGISTERED,  /* The group does not know the client's session. This status never leaves the replica. */
 };
 
@@ -131,7 +131,7 @@ struct unit_result {
 void batch_put_head(struct buf *out, const struct batch *b);
 /* Decodes the head, and leaves the rest unchecked in b->units. */
 bool batch_decode_head(slice_t op, struct batch *b);
-bool batch_units_are_valid(const struct batch *b, const struct version_limits *limits);
+bool batch_units_are_valid(const struct batch *b, uint32_t version);
 
 void unit_put(struct buf *out, const struct unit *u);
 /* Works like unit_put(), but writes to `at`, which must have room for unit_size() bytes. */

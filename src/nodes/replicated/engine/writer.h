@@ -7,7 +7,7 @@
 #include "utils/buf.h"
 
 /* Applies the operations of a part (unit_service_part), and appends a length-prefixed reply for each. */
-void writer_apply_part(struct writer *w, uint8_t service, slice_t part, bool is_validated, struct buf *replies);
+void writer_apply_part(struct writer *w, uint8_t service, slice_t part, enum part_kind kind, struct buf *replies);
 
 /* Ends a unit that has used the service, which grants the locks that it has released. */
 void writer_finish_service(struct writer *w, uint8_t service);

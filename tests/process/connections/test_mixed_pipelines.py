@@ -1,0 +1,118 @@
+"""Commands on keys, locks and topics that one connection pipelines share their commits."""
+import random
+
+from harness import CALM, Cluster, acquire, expect_error, retry, wait_for, wait_raised
+from resp import RespError, as_map, encode, text
+from support.gateways import behind_gateways
+from traits import traits
+
+HOUR_MS = 3600 * 1000
+GROUP = ('jobs', 'GROUP', 'g')
+
+
+def entries(node):
+    return sum(group['commit_index'] for group in node.raft()['groups'])
+
+
+def pipeline(client, commands):
+    client.send(b''.join(encode(*command) for command in commands))
+    return [text(client.read()) for _ in commands]
+
+
+def deliver(client):
+    client.cmd('QUEUE.PUBLISH', 'jobs', 'job')
+    return as_map(client.cmd('QUEUE.CONSUME', *GROUP, 'CONSUMER', 'c', 'SHARED', 'BLOCK', 0)[0])
+
+
+def prepare(client, kind, name):
+    """Returns the commands of one call of this kind, after creating what they work on."""
+    if kind in ('LOCK.RELEASE', 'LOCK.RENEW', 'LOCK.CHECK'):
+        return [(kind, name, acquire(client, name, 'TTL', HOUR_MS)['lock_id'])]
+    if kind in ('QUEUE.CANCEL', 'QUEUE.PROMOTE'):
+        return [(kind, 'later', *['ID'] * (kind == 'QUEUE.PROMOTE'), client.cmd('QUEUE.PUBLISH', 'later', 'job', 'DELAY', HOUR_MS))]
+    if kind == 'QUEUE.ACK':
+        return [(kind, *GROUP, deliver(client)['receipt'])]
+    if kind == 'QUEUE.REDRIVE':
+        delivery = deliver(client)
+        client.cmd('QUEUE.NACK', *GROUP, delivery['receipt'], 'FATAL')
+        return [(kind, *GROUP, 'ID', delivery['id'])]
+    return {'GET': [('GET', name)], 'INCR': [('INCR', name)], 'HGET': [('HGET', name, 'field')],
+            'LOCK.ACQUIRE': [('LOCK.ACQUIRE', name, 'EXCLUSIVE', 'TTL', HOUR_MS)],
+            'QUEUE.PUBLISH': [('QUEUE.PUBLISH', 'mail', name)], 'QUEUE.PUBLISHBATCH': [('QUEUE.PUBLISHBATCH', 'mail', 2, 'a', 'b')],
+            'EXEC': [('MULTI',), ('SET', name, 1), ('QUEUE.PUBLISH', 'mail', name), ('EXEC',)]}[kind]
+
+
+KINDS = ('GET', 'INCR', 'HGET', 'EXEC', 'LOCK.ACQUIRE', 'LOCK.RELEASE', 'LOCK.RENEW', 'LOCK.CHECK', 'QUEUE.PUBLISH',
+         'QUEUE.PUBLISHBATCH', 'QUEUE.ACK', 'QUEUE.CANCEL', 'QUEUE.PROMOTE', 'QUEUE.REDRIVE')
+
+
+def check_commits(member, entry, database):
+    """A node's own entries may fall between the two counts, so each mixture has several attempts."""
+    choices = random.Random(1)
+    with entry.client(timeout=60) as client:
+        client.cmd('SELECT', database)
+        for topic in 'jobs', 'mail', 'later':
+            retry(client.cmd, 'QUEUE.CREATE', topic, 'PARTITIONS', 2, 'VISIBILITY', HOUR_MS)
+            retry(client.cmd, 'QUEUE.PUBLISH', topic, 'first', 'DELAY', HOUR_MS)
+
+        def takes_three_commits(kinds):
+            calls = [prepare(client, choices.choice(kinds), f'name {choices.random()}') for _ in range(100)]
+            before = entries(member)
+            replies = pipeline(client, [command for call in calls for command in call])
+            assert not any(isinstance(reply, RespError) or reply == 0 for reply in replies), replies
+            return entries(member) - before <= 3
+
+        for kinds in ('GET', 'QUEUE.PUBLISH'), ('LOCK.ACQUIRE', 'QUEUE.PUBLISH'), ('EXEC',), ('QUEUE.CANCEL',), KINDS:
+            assert any(takes_three_commits(kinds) for _ in range(10)), kinds
+
+
+def test_a_hundred_mixed_commands_take_three_commits():
+    with Cluster(1, CALM) as cluster:
+        wait_raised(cluster)
+        check_commits(cluster.nodes[0], cluster.nodes[0], 0)
+
+
+@traits(tier='extended')
+def test_the_same_through_a_gateway_in_another_database():
+    with behind_gateways(members=1, env=CALM) as (cluster, gateway):
+        check_commits(cluster.all[0], gateway, 3)
+
+
+def test_reads_alone_write_no_entry():
+    with Cluster(1, CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
+        wait_raised(cluster)
+        pipeline(client, [('SET', 'key', 1), ('QUEUE.PUBLISH', 'mail', 'x'), ('LOCK.INFO', 'lock')])
+
+        def writes_nothing():
+            before = entries(cluster.nodes[0])
+            pipeline(client, [('HGET', 'hash', 'field'), ('LOCK.INFO', 'lock'), ('GET', 'key')] * 10)
+            return entries(cluster.nodes[0]) == before
+        wait_for('reads without an entry', writes_nothing)
+
+
+def test_a_replaced_topic_does_not_change_the_order_or_the_replies():
+    with Cluster(3) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[1].client(timeout=60) as other:
+        wait_raised(cluster)
+        for first in [('QUEUE.PUBLISH', 'mail', 'a')], [('MULTI',), ('QUEUE.PUBLISH', 'mail', 'a'), ('GET', 'none'), ('EXEC',)]:
+            retry(other.cmd, 'QUEUE.CREATE', 'mail', 'PARTITIONS', 1)
+            retry(client.cmd, 'QUEUE.PUBLISH', 'mail', 'old')
+            retry(other.cmd, 'QUEUE.DELETE', 'mail')
+            replies = pipeline(client, [('INCR', 'count'), *first, ('QUEUE.PUBLISH', 'mail', 'b'), ('SELECT', 1), ('SET', 'key', 1)])
+            a, b = replies[-4], replies[-3]
+            assert len(first) == 1 or a[1:] == [None], replies
+            assert int((a if len(first) == 1 else a[0]).split(':')[2]) + 1 == int(b.split(':')[2]), replies
+            assert client.cmd('GETDEL', 'key') == '1' and client.cmd('SELECT', 0) == 'OK' and client.cmd('GET', 'key') is None
+
+
+def test_a_retry_takes_over_its_wait_in_a_mixed_pipeline():
+    with Cluster(1, CALM) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[0].client(timeout=60) as waiter:
+        wait_raised(cluster)
+        held = acquire(client, 'lock', 'TTL', HOUR_MS)
+        command = ('LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'TTL', HOUR_MS, 'IDEM', 'call')
+        waiter.send(encode(*command, 'WAIT', HOUR_MS))
+        wait_for('the waiter', lambda: as_map(client.cmd('LOCK.INFO', 'lock'))['waiters'])
+        client.send(b''.join(encode(*words) for words in (('INCR', 'count'), command, ('INCR', 'count'))))
+        assert client.cmd_reply() == 1
+        expect_error('UNBLOCKED', waiter.cmd_reply)
+        assert waiter.cmd('GET', 'count') == '1' and waiter.cmd('LOCK.RELEASE', 'lock', held['lock_id']) == 1
+        assert as_map(client.cmd_reply())['token'] > held['token'] and client.cmd_reply() == 2
