@@ -101,7 +101,8 @@ class Acquisition {
   private send(command: Command): Promise<Reply> {
     const { cluster, name, signal } = this;
     const timeout = Math.min(this.deadline - now(), this.mustWait ? Infinity : cluster.timeout);
-    if (!this.mustWait) return request(cluster, 'once', command, { timeout, signal });
+    const lane = command[3] === 'PERMITS' ? 'locks' : 'shared';
+    if (!this.mustWait) return request(cluster, 'once', command, { lane, timeout, signal });
     const left = Math.ceil(this.waitUntil - now());
     const wait = left > 0 ? ['WAIT', left === Infinity ? 'FOREVER' : left] : [];
     const count = (change: number): void => {

@@ -93,11 +93,11 @@ export async function readEnd<T>(
   checkOptions(options, 'timeout');
   const { timeout = Infinity } = options;
   const limit = timeout === Infinity ? timeout : duration('timeout', timeout);
-  const [deadline, late] = [now() + limit, (): Error => timeoutError(id, timeout)];
+  const [deadline, late, lane] = [now() + limit, (): Error => timeoutError(id, timeout), 'topics' as const];
   const wait = (signal: AbortSignal): Promise<Reply> => waitForEnd(cluster, topic, id, signal);
   return withTimeout(Math.max(limit, REPLY_TIME), options.signal, late, async (signal) => {
     if (limit >= REPLY_TIME) return read(asFields(await wait(signal)), signal);
-    const reply = await request(cluster, 'read', ['QUEUE.DESCRIBE', topic, id], { signal }).catch(ignore);
+    const reply = await request(cluster, 'read', ['QUEUE.DESCRIBE', topic, id], { lane, signal }).catch(ignore);
     const hasEnded = reply && !UNFINISHED.includes(asText(asFields(reply).state));
     return read(asFields(hasEnded ? reply : await withTimeout(deadline - now(), signal, late, wait)), signal);
   });

@@ -104,7 +104,7 @@ export class Client {
     checkOptions(options, 'idempotent', 'wait');
     const { idempotent, wait = 0, signal } = options;
     const timeout = this.#cluster.timeout + (wait === Infinity ? wait : duration('wait', wait));
-    const lane = wait > 0 ? 'waiting' : 'exclusive';
+    const lane = wait > 0 ? 'waiting' : 'fitting';
     const kind = idempotent ? 'idempotent' : 'once';
     return request(this.#cluster, kind, applicationCommand(command, this.#cluster.json), { lane, timeout, signal });
   }

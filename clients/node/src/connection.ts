@@ -27,6 +27,10 @@ export function hashSlot(name: Argument): number | null {
   return new Command('get', [name]).getSlot();
 }
 
+/** Returns true if Redis has this command, and it names a key. */
+export const hasRedisKeys = ([name, ...rest]: readonly Argument[]): boolean =>
+  new Command(String(name).toLowerCase(), rest).getKeys().length > 0;
+
 /** Returns an `onStall` for watch() that gives up after `timeout`. Time with a blocked event loop does not count. */
 export function giveUpAfter(timeout: number): () => LinkError | undefined {
   let left = timeout;

@@ -40,7 +40,7 @@ export class Election {
   /** Returns the current leader, or null if there is none. */
   async leader(options: Abortable = {}): Promise<Leader | null> {
     checkOptions(options);
-    return asLeader(await request(this.#cluster, 'read', ['LOCK.OBSERVE', this.name], options));
+    return asLeader(await request(this.#cluster, 'read', ['LOCK.OBSERVE', this.name], { ...options, lane: 'locks' }));
   }
 
   /** Yields the current leader, and then each change, through any outage. It may skip a leader, but never goes back. */

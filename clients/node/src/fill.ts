@@ -148,7 +148,7 @@ export class FillCall {
     // Another caller's reply may be older than this call, so its value must not be used.
     const shared = wait > 0 && callers.waiting && await watch(callers.waiting, [signal]);
     if (shared && !shared.value) return { wait_ms: shared.wait_ms ?? 0 };
-    return asFields(await request(cluster, 'read', ['CACHE.LEASE', key], { signal, timeout }));
+    return asFields(await request(cluster, 'read', ['CACHE.LEASE', key], { lane: 'leases', signal, timeout }));
   }
 
   /** Records the loader's outcome in `load`, and ends the lease. */

@@ -144,7 +144,7 @@ export class Job<R = unknown> {
 
   /** Returns null if there is no such topic or partition. */
   #send(kind: Kind, command: Command, { signal }: Abortable): Promise<Reply> {
-    return request(this.#cluster(), kind, command, { lane: 'exclusive', signal }).catch((error: unknown) => {
+    return request(this.#cluster(), kind, command, { lane: 'fitting', signal }).catch((error: unknown) => {
       if (isAbsent(error)) return null;
       throw error;
     });

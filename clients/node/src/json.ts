@@ -22,6 +22,9 @@ const isPlain = (value: unknown): value is object =>
 const mapMembers = (object: object, map: (member: unknown, key: string) => unknown): Record<string, unknown> =>
   Object.fromEntries(Object.entries(object).map(([key, member]) => [key, map(member, key)]));
 
+/** The hook `decode` has failed with the error in `cause`. */
+export class DecodeError extends TypeError {}
+
 export class Json {
   constructor(private readonly hooks: JsonHooks) {
     for (const name of ['encode', 'decode'] as const) if (hooks[name] !== undefined) checkFunction(name, hooks[name]);
@@ -69,7 +72,7 @@ export class Json {
         if (decoded === undefined) throw new TypeError('decode must return the object or its replacement');
         return decoded;
       } catch (cause) {
-        throw new TypeError(`${path} cannot be decoded: ${describe(cause)}`, { cause });
+        throw new DecodeError(`${path} cannot be decoded: ${describe(cause)}`, { cause });
       }
     };
     // Only the text tells a rounded integer from a float. Such an integer becomes Infinity, which restore() finds.

@@ -2,22 +2,11 @@
 import { Connection, giveUpAfter } from './connection';
 import type { Endpoint } from './endpoint';
 import { DeniedError, DescriptorError, hasCode, isTransient, LinkError, RefusedError } from './errors';
+import type { Lane } from './lane';
 import { Limiter } from './limiter';
 import { asFields, asText, checked, type Reply } from './protocol';
 import { Resolver } from './resolver';
 import { watch } from './time';
-
-/**
- * The connection that a request uses. Replies arrive in order, so only requests that never block may share one.
- *
- * - `shared`: one connection for the application's requests.
- * - `writes`: one for writes of keys, so that reads do not wait for their flushes.
- * - `upkeep`: one for renewals, releases and acknowledgements, which must not queue behind those.
- * - `health`: one for health checks and the router's surveys.
- * - `exclusive`: a connection of its own for a short time, as for a transaction. Their number is limited.
- * - `waiting`: a connection of its own for a command that blocks.
- */
-export type Lane = 'shared' | 'writes' | 'upkeep' | 'health' | 'exclusive' | 'waiting';
 
 /** A node that is `refusing` is alive, but has refused the login. */
 export type Health = 'ready' | 'not-ready' | 'silent' | 'unreachable' | 'refusing';
@@ -26,7 +15,7 @@ export const POOL_SIZE = 64;
 const OPENING_MAX = 8;
 const SLACK_MAX = 1000;
 
-const isPooled = (lane: Lane): boolean => lane === 'exclusive' || lane === 'waiting';
+export const isPooled = (lane: Lane): boolean => lane === 'exclusive' || lane === 'waiting';
 
 export class Node {
   /** This is infinite while a check runs. */

@@ -34,6 +34,8 @@ export function turnToStart(): Promise<void> {
   });
 }
 
+export const hasWaitingStarts = (): boolean => waiting.length > 0;
+
 /** Registers a request, which must end with turnToResume(). */
 export function expectReply(): void {
   awaitedReplies++;

@@ -260,10 +260,10 @@ export class Queue {
    */
   async deadLetters(options: GroupOptions & { count?: number; after?: string } = {}): Promise<ListedDeadMessage[]> {
     checkOptions(options, 'group', 'count', 'after');
-    const { count = 100, after, signal } = options;
+    const { count = 100, after } = options;
     const command = [...this.#inGroup('QUEUE.DLQ', options), 'COUNT', integer('count', count, 1, COUNT_MAX)];
     if (after !== undefined) command.push('AFTER', nonEmpty('after', after));
-    return asList(await request(this.#cluster, 'read', command, { signal })).map(asFields).map((fields) => ({
+    return asList(await this.#send('read', command, options)).map(asFields).map((fields) => ({
       id: asText(fields.id),
       key: fields.key ? asText(fields.key) : null,
       payload: asBytes(fields.payload),
@@ -356,7 +356,7 @@ export class Queue {
 
   /** Sends a command that may wait for any partition, and so must not hold up the shared connection. */
   #send(kind: Kind, command: Command, { signal }: Abortable): Promise<Reply> {
-    return request(this.#cluster, kind, command, { lane: 'exclusive', signal });
+    return request(this.#cluster, kind, command, { lane: 'fitting', signal });
   }
 
   /** Sends a command that is not resent, because a repeat could count or affect other messages. */

@@ -5,7 +5,8 @@ import {
   DeniedError, DescriptorError, hasCode, isTransient, lacksOutcomes, LinkError, RefusedError, StoppedError,
   SynaxisError, TlsError, UnavailableError, UnknownOutcomeError,
 } from './errors';
-import type { Lane, Node } from './node';
+import { type Lane, laneFor } from './lane';
+import { isPooled, type Node } from './node';
 import { expectReply, trackUpkeep, turnToResume } from './pacing';
 import { type Argument, checked, type Command, encode, type Reply } from './protocol';
 import { at, keepAlive, now, pause, RETRY_PAUSE, type Signals, watch } from './time';
@@ -25,8 +26,8 @@ const UPGRADE_ADVICE = 'ERR tasks and call() need cluster version 13: upgrade th
 export type Kind = 'read' | 'idempotent' | 'once';
 
 export interface RequestOptions {
-  /** The default is `shared`. */
-  lane?: Lane;
+  /** The default is `shared`. With `fitting`, the command decides. */
+  lane?: Lane | 'fitting';
   /** How long to keep trying. The default is the client's timeout. */
   timeout?: number;
   /** The timeout restarts while earlier replies arrive, because resending would only add to a backlog. */
@@ -117,8 +118,8 @@ class Attempts {
 
   async run<T>(attempt: (link: Link) => Promise<T>): Promise<T> {
     const { router, exclusiveLane } = this.cluster;
-    const { lane = 'shared' } = this.options;
-    const isPaced = lane === 'shared' || lane === 'writes';
+    const lane = this.options.lane === 'fitting' ? laneFor(this.route) : this.options.lane ?? 'shared';
+    const isPaced = lane !== 'upkeep' && !isPooled(lane);
     if (isPaced) expectReply();
     router.refresh(this.began);
     const turn = lane === 'exclusive' ? exclusiveLane.enter() : undefined;

@@ -102,7 +102,8 @@ export class ScheduleStore {
   /** Returns the state of each message, over all consumer groups. */
   async states(ids: Command, signal?: AbortSignal): Promise<string[]> {
     try {
-      const rows = await request(this.cluster, 'read', ['QUEUE.STATE', this.topic, 'ID', ...ids], { signal });
+      const command = ['QUEUE.STATE', this.topic, 'ID', ...ids];
+      const rows = await request(this.cluster, 'read', command, { lane: 'topics', signal });
       return asList(rows).map((row) => asText(asFields(row).state));
     } catch (error) {
       const lacksPartition = String(error).includes('is not a message ID'); // The topic was recreated with fewer.

@@ -3,6 +3,7 @@ import type { Delivery, Finality, Policy, Success } from './delivery';
 import { describe, hasCode, isTransient, lacksRoom } from './errors';
 import { formatFailure } from './failure';
 import type { Group } from './group';
+import { DecodeError } from './json';
 import { DeadLetter, Retry } from './message';
 import { type Argument, asFields, asText, type Command, encode } from './protocol';
 import { publishCommand } from './publish';
@@ -60,7 +61,8 @@ export class Run implements RunningJob, Policy {
       this.#settings = withHeaders(this.#definition.settings, delivery.headers);
       this.args = argumentsOf(group.cluster.json, delivery.payload.toString());
     } catch (error) {
-      this.#defect = this.#definition ? deadLetter('the job cannot be read', error) : error;
+      if (error instanceof DecodeError) this.#defect = error.cause || error; // It counts as an error of the task.
+      else this.#defect = this.#definition ? deadLetter('the job cannot be read', error) : error;
     }
   }
 
@@ -83,7 +85,7 @@ export class Run implements RunningJob, Policy {
   async lastProgress<P>(): Promise<P | undefined> {
     const { cluster, topic, name } = this.#group;
     const command = ['QUEUE.DESCRIBE', topic, this.id, 'GROUP', name];
-    const { progress } = asFields(await request(cluster, 'read', command, { lane: 'exclusive' }));
+    const { progress } = asFields(await request(cluster, 'read', command, { lane: 'topics' }));
     return progress ? cluster.json.read('progress', asText(progress)) as P : undefined;
   }
 

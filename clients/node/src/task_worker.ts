@@ -116,7 +116,7 @@ export class Crew {
 
   /** Rejects if the cluster keeps no outcomes, and warns if the topic overrules the tasks' retries. */
   private async check(topic: string, signal: AbortSignal): Promise<void> {
-    const options = { lane: 'exclusive', signal } as const;
+    const options = { lane: 'topics', signal } as const;
     await request(this.cluster, 'read', ['QUEUE.DESCRIBE', topic, `${topic}:0:0`], options).catch((error: unknown) => {
       if (!hasCode(error, 'NOTOPIC', 'NOPERM')) throw error;
     });

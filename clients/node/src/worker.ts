@@ -16,7 +16,7 @@ import { DEFAULT_GROUP, Group } from './group';
 import { LastDeliveries } from './last_delivery';
 import { type Consumer, JOIN_INTERVAL, Membership, noteUnreported, ownConnection } from './membership';
 import type { Handler } from './message';
-import { TURN_TIME, turnToStart } from './pacing';
+import { hasWaitingStarts, TURN_TIME, turnToStart } from './pacing';
 import { asList, encode, option, type Reply } from './protocol';
 import { exchange, type Link, onlyReply } from './request';
 import { at, DAY, longerPause, nextTurn, now, onAbort, pause, RETRY_PAUSE, watch } from './time';
@@ -24,6 +24,7 @@ import { at, DAY, longerPause, nextTurn, now, onAbort, pause, RETRY_PAUSE, watch
 const CONCURRENCY_MAX = 10_000;
 const ABANDONED_MAX = 64;
 const BLOCK_TIME = 20_000;
+const START_WAIT_MAX = 100;
 // A worker continues after these errors. The next QUEUE.CONSUME creates a deleted topic or consumer group again.
 const PASSING_CODES = ['STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP'];
 
@@ -168,7 +169,7 @@ export class Worker<T> {
     const { signal: stopping } = this.stopping;
     const options = { ...ownConnection(BLOCK_TIME + cluster.timeout), signal: stopping };
     const route = ['QUEUE.CONSUME', group.topic];
-    const askedAt = this.visibility === undefined ? -Infinity : now();
+    const askedAt = now();
     const messages = asList((await exchange(cluster, 'once', route, options, this.consume)) ?? []);
     if (messages.length === 0) return;
     const receivedAt = now();
@@ -176,9 +177,9 @@ export class Worker<T> {
     const visibility = this.visibility ?? (await group.topicVisibility());
     const isSole = await group.isSole(visibility);
     const terms: Terms = {
-      group, extender, stopping, askedAt, receivedAt, visibility, timeLimit, onError: this.report, onAbandoned,
+      group, extender, stopping, receivedAt, visibility, timeLimit, onError: this.report, onAbandoned,
       isShutdown, onFailure: (id) => lastDeliveries.noteFailure(id), onHandled: this.extendOverdue,
-      policyOf: this.policyOf, isSole,
+      policyOf: this.policyOf, isSole, askedAt: this.visibility === undefined ? -Infinity : askedAt,
     };
     const batch: Delivery<T>[] = [];
     try {
@@ -188,9 +189,10 @@ export class Worker<T> {
         this.start(delivery, consumer);
       }
     }
-    // The handlers start in the first turn. Those that end at once are acknowledged with the next request.
-    await nextTurn();
-    await nextTurn();
+    // Starts can take several turns, and a place that the next request misses stays empty for a whole round trip.
+    const waitUntil = now() + Math.min(receivedAt - askedAt, START_WAIT_MAX);
+    do await nextTurn(); while (hasWaitingStarts() && now() < waitUntil);
+    await nextTurn(); // The handlers that have ended at once are acknowledged with that request.
   }
 
   private readonly consume = async (link: Link): Promise<Reply> => {

@@ -9,21 +9,23 @@ import { describe } from './errors';
 import { killSubprocesses, restartUnderShell, trackSubprocesses } from './subprocesses';
 import { queueName } from './task_options';
 import { Tasks } from './tasks';
-import { at, now } from './time';
+import { at, DAY, now } from './time';
 
 const USAGE = `Usage: synaxis-worker FILE[:EXPORT] [OPTION...]
 
 Runs the jobs of the Tasks that FILE exports, on the cluster in $SYNAXIS_NODES unless FILE names one.
 FILE is an ES module, CommonJS or TypeScript. TypeScript needs the package tsx, or Node.js 22.18.
 
-  --queues A,B       the queues to serve (default: those of all tasks)
-  --concurrency N    how many jobs of each queue may run at a time (default: 1)
-  --grace SECONDS    how long jobs may finish after SIGINT or SIGTERM (default: 25)
-  --until-empty      exit when no job is ready, running or waiting for a retry`;
+  --queues A,B          the queues to serve (default: those of all tasks)
+  --concurrency N       how many jobs of each queue may run at a time (default: 1)
+  --grace SECONDS       how long jobs may finish after SIGINT or SIGTERM (default: 25)
+  --visibility SECONDS  how soon jobs run again if this process dies (default: the topic's visibility timeout)
+  --until-empty         exit when no job is ready, running or waiting for a retry`;
 const FLAGS = {
   queues: { type: 'string' }, concurrency: { type: 'string' }, grace: { type: 'string' },
-  'until-empty': { type: 'boolean' }, help: { type: 'boolean', short: 'h' },
+  visibility: { type: 'string' }, 'until-empty': { type: 'boolean' }, help: { type: 'boolean', short: 'h' },
 } as const;
+const DECIMAL = /^\d+(\.\d+)?$/;
 const REPEAT_TIME = 1000; // A launcher such as npx forwards the signal that this process has already received.
 const FLUSH_TIME = 10_000;
 const LINGER_TIME = 1000; // Writes that are under way at the end may take this long.
@@ -33,9 +35,9 @@ class UsageError extends Error {}
 
 const log = (text: string): void => console.error(`synaxis: ${text}`);
 
-function numberOf(flag: string, text: string, pattern: RegExp): number {
-  if (!pattern.test(text)) throw new UsageError(`'${text}' is not a valid number for --${flag}`);
-  return Number(text);
+function numberOf(flag: string, text: string, pattern: RegExp, min = 0, max = Infinity): number {
+  if (pattern.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+  throw new UsageError(`'${text}' is not a valid number for --${flag}${min ? `: use ${min} to ${max}` : ''}`);
 }
 
 function queueOf(name: string): string {
@@ -104,7 +106,9 @@ async function main(): Promise<void> {
   if (values.help) return console.log(USAGE);
   if (!target || others.length > 0) throw new UsageError(`give exactly one file\n\n${USAGE}`);
   const concurrency = numberOf('concurrency', values.concurrency ?? '1', /^[1-9]\d*$/);
-  const grace = numberOf('grace', values.grace ?? '25', /^\d+(\.\d+)?$/) * 1000;
+  const grace = numberOf('grace', values.grace ?? '25', DECIMAL) * 1000;
+  const visibility = values.visibility === undefined ? undefined
+    : Math.round(numberOf('visibility', values.visibility, DECIMAL, 0.1, DAY / 1000) * 1000);
   const chosen = values.queues?.split(',').map((name) => queueOf(name.trim()));
   if (process.pid === 1) {
     restartUnderShell();
@@ -116,7 +120,7 @@ async function main(): Promise<void> {
   process.on('exit', (code) => code !== 0 && killSubprocesses());
   const signals = stopSignals(grace);
   log(`serving ${queues.join(', ')} with a concurrency of ${concurrency}`);
-  await app.work({ queues, concurrency, untilEmpty: values['until-empty'], ...signals });
+  await app.work({ queues, concurrency, visibility, untilEmpty: values['until-empty'], ...signals });
 }
 
 /** Lets logs and spans flush, and ends the process although the application may have open connections of its own. */

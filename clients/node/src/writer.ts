@@ -8,6 +8,7 @@
  */
 import type { Cluster } from './cluster';
 import { DeniedError, hasCode, RefusedError, SynaxisError, UnavailableError, UnknownOutcomeError } from './errors';
+import { PIPELINED_LENGTH_MAX } from './lane';
 import { type Argument, asList, asNumber, asText, checked, randomId, type Reply } from './protocol';
 import { exchange, onlyReply, request, type RequestOptions, transact } from './request';
 import { now } from './time';
@@ -18,7 +19,6 @@ const CONFLICTS_MAX = 2;
 const VERSION_12_ASSUMED_TIME = 60_000;
 const VERSION_12_REFUSALS_OF_DELEX = /the 'delex' command|DELEX has no SINCE/;
 const UPGRADE_ADVICE = 'ERR this library needs cluster version 12: upgrade the cluster. The server said: ';
-const PIPELINED_LENGTH_MAX = 1 << 20; // A larger value would hold up the writes behind it.
 
 /** A name under which writes are numbered. Each write must end before the next begins. */
 interface Series {
@@ -75,7 +75,7 @@ export class Writer {
   ): Promise<boolean> {
     const { cluster } = this;
     const group = cluster.router.groupOf(command);
-    const lane = (command[2]?.length ?? 0) > PIPELINED_LENGTH_MAX ? 'exclusive' : 'writes';
+    const lane = (command[2]?.length ?? 0) > PIPELINED_LENGTH_MAX ? 'exclusive' : 'second';
     let mark = this.marks.get(group) ?? this.marks.get(undefined) ?? FIRST_MARK; // Groups are unknown at first.
     let namesClient = began >= this.omitEpochUntil;
     let overridingMark: string | undefined;

@@ -61,6 +61,14 @@ def test_concurrent_cache_calls_share_connections():
     run_cases('cache')
 
 
+def test_concurrent_calls_share_a_connection_with_those_that_the_server_overlaps():
+    run_cases('sharedConnections', 'blockingCommands')
+
+
+def test_a_worker_fills_all_its_places_although_handlers_start_in_several_turns():
+    run_cases('slowStarts')
+
+
 def test_a_worker_fetches_and_acknowledges_in_batches():
     run_cases('batches')
 

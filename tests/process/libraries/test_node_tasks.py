@@ -326,6 +326,14 @@ def test_a_cluster_whose_version_is_not_raised_is_named_as_the_reason():
         run_case(node, 'tooOld')
 
 
+def test_an_error_in_decode_counts_as_an_error_of_the_task():
+    run_cases('failedDecode')
+
+
+def test_a_thousand_calls_of_enqueue_or_status_share_a_connection():
+    run_cases('manyCalls')
+
+
 def test_hooks_surround_publishing_and_handling():
     run_cases('hooks')
 
@@ -351,8 +359,10 @@ def test_the_command_serves_several_queues_and_stops_gracefully():
             return run('node', '-e', f"const {{ app, hold }} = require('./shop.cjs'); ({code}).then(console.log)", env=env, cwd=folder)
 
         assert script('hold.enqueue().then((job) => job.id)') == 'tasks:0:0\n'
-        with worker(folder, env, 'shop.cjs:app', '--grace', '0') as process:
+        with worker(folder, env, 'shop.cjs:app', '--grace', '0', '--visibility', '7200.5') as process:
             read_until(process, 'attempt 1')
+            state = script("app.client.command(['QUEUE.STATE', 'tasks', 'GROUP', 'tasks', 'ID', 'tasks:0:0']).then(String)").split(',')
+            assert 3_600_000 < int(state[state.index('remaining_ms') + 1]) <= 7_200_500
             process.terminate()
             assert process.wait(60 * SLOW) == 1
         with worker(folder, env, 'shop.mjs', '--grace', '3600') as process:
@@ -366,6 +376,7 @@ def test_the_command_serves_several_queues_and_stops_gracefully():
         assert script("app.job('mail:0:0').result()") == 'hello bob\n'
         assert "exports no Tasks as 'hold'" in run(*worker_command('shop.cjs:hold'), cwd=folder, status=2)
         assert '--concurrency' in run(*worker_command('shop.cjs', '--concurrency', 'many'), cwd=folder, status=2)
+        assert '--visibility: use 0.1 to 86400' in run(*worker_command('shop.cjs', '--visibility', '0'), cwd=folder, status=2)
 
 
 def enqueue(folder, env, call):

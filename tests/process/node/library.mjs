@@ -189,6 +189,57 @@ const cases = {
     assert.equal((await client.cache.getOrFill('large', assert.fail)).length, 2 << 20);
   },
 
+  async sharedConnections() {
+    const queue = client.queue('mixed');
+    const id = await queue.publish('first');
+    const kinds = [
+      { GET: (i) => client.cache.get(`key${i}`), 'QUEUE.PUBLISH': () => queue.publish('next') },
+      { HINCRBY: () => client.command(['hincrby', 'hash', 'field', 1]), EVAL: () => client.command(['EVAL', 'return 1', 0]) },
+      { 'QUEUE.STATE': () => queue.state(id), 'QUEUE.INFO': () => client.command(['QUEUE.INFO', 'mixed']) },
+      { 'CACHE.LEASE': (i) => client.cache.getOrFill(`filled${i}`, () => 1) },
+      { 'LOCK.ACQUIRE': (i) => client.withSemaphore(`pool${i}`, { permits: 2 }, () => {}), 'LOCK.OBSERVE': () => client.election('boss').leader() },
+    ];
+    const sent = kinds.map((calls) => Object.keys(calls).map(record));
+    await Promise.all(times(200, (i) => kinds.flatMap(Object.values).map((call) => call(i))).flat());
+    const sockets = sent.map((lists) => new Set(lists.flat().map(({ socket }) => socket)));
+    assert.deepEqual(sockets.map(({ size }) => size), kinds.map(() => 1));
+    assert.equal(new Set(sockets.flatMap((each) => [...each])).size, kinds.length);
+  },
+
+  async blockingCommands() {
+    const { laneFor } = require(`${folder}/dist/lane.js`);
+    const byOption = ['XREAD', 'XREADGROUP', 'LOCK.ACQUIRE', 'LOCK.OBSERVE'];
+    const blocking = (await client.command(['COMMAND'])).filter(([, , flags]) => flags.map(String).includes('blocking'));
+    const names = blocking.map(([name]) => String(name).toUpperCase()).filter((name) => !byOption.includes(name));
+    assert.ok(names.includes('BLPOP'));
+    for (const name of [...names, 'KEYS', 'SCAN', 'FLUSHALL', 'CLIENT', 'UNKNOWN']) assert.equal(laneFor([name, '1', '1', 'key', '0']), 'exclusive', name);
+    assert.equal(laneFor(['LOCK.ACQUIRE', 'held', 'EXCLUSIVE', 'OWNER', 'me', 'CONNECTION']), 'exclusive');
+    assert.equal(laneFor(['SET', 'key', Buffer.alloc(1 << 20)]), 'exclusive');
+
+    const lock = await client.lock('held', { ttl: LONG });
+    const blocked = [['blpop', 'list', 0], ['XREAD', Buffer.from('block'), 0, 'STREAMS', 'stream', 0], ['LOCK.ACQUIRE', 'held', 'EXCLUSIVE', 'OWNER', 'me', 'wait', LONG]];
+    const replies = Promise.all(blocked.map((command) => client.command(command)));
+    await until(() => lockInfo('held', 'waiters'));
+    await Promise.all([client.command(['RPUSH', 'list', 1]), client.command(['XADD', 'stream', '*', 'a', 1]), lock.release(), replies]);
+  },
+
+  async slowStarts() {
+    const queue = client.queue('slow');
+    await queue.create({ partitions: 1 });
+    await queue.publishBatch(times(12, String));
+    const fetches = record('QUEUE.CONSUME');
+    // The clock moves only as a round trip or a handler would move it. Each handler uses up a turn of the event loop.
+    const time = require(`${folder}/dist/time.js`);
+    let clock = time.now();
+    time.now = () => clock;
+    intercept('QUEUE.CONSUME', (command, socket, proceed) => {
+      clock += 100;
+      return proceed();
+    });
+    await workUntil(queue, { concurrency: 4 }, () => void (clock += 11), () => fetches.length >= 4);
+    assert.deepEqual(fetches.slice(0, 4).map(({ args }) => args[args.indexOf('COUNT') + 1]), times(4, () => '4'));
+  },
+
   async batches() {
     const queue = client.queue('batches');
     const [fetches, acknowledgements, seen] = [record('QUEUE.CONSUME'), record('QUEUE.ACK'), []];

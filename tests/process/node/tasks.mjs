@@ -97,6 +97,28 @@ const cases = {
     await working;
   },
 
+  async failedDecode() {
+    let failures = 1;
+    const decode = (object) => {
+      if (object.fatal) throw new DeadLetter('unknown tag');
+      if (failures-- > 0) throw new Error('not yet');
+      return object;
+    };
+    await app.connect(nodes, { decode, logger: { warn() {} } });
+    const take = app.task('take', { retries: 1, retryOn: ({ message }) => message === 'not yet' }, () => {});
+    const jobs = [await take.enqueue({}), await take.enqueue({ fatal: true })];
+    await drain();
+    assert.deepEqual(await Promise.all(jobs.map(summary)), ['succeeded 2', 'failed 1']);
+  },
+
+  async manyCalls() {
+    const task = app.task('empty', () => {});
+    const jobs = await times(1000, (i) => task.options({ id: `id${i}` }).enqueue());
+    assert.ok((await times(1000, (i) => summary(jobs[i]))).every((text) => text === 'ready 0'));
+    const clients = String(await app.client.command(['CLIENT LIST'])).split('\n');
+    assert.deepEqual([/cmd=queue.publish/i, /cmd=queue.describe/i].map((last) => clients.filter((line) => last.test(line)).length), [1, 1]);
+  },
+
   async contexts() {
     const tenant = new AsyncLocalStorage();
     const task = app.task('any', async (name, isLate) => {
