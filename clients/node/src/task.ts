@@ -57,8 +57,8 @@ export interface TaskCall {
 /** A hook must call `next`, which rejects if the rest fails. It can replace that error, but not suppress it. */
 export type TaskHook<C> = (context: C, next: () => Promise<unknown>) => unknown;
 
-/** This is called before a job becomes a dead letter. */
-export type FailureHook = (job: RunningJob, error: unknown) => unknown;
+/** This is called before a job becomes a dead letter. A thrown value that is no Error arrives as `error.cause`. */
+export type FailureHook = (job: RunningJob, error: Error) => unknown;
 
 /** @internal */
 export interface Definition {
@@ -125,6 +125,8 @@ export class PreparedCall<out R = unknown> {
   readonly queue: string;
   readonly args: readonly unknown[];
   readonly headers: Readonly<Record<string, string>>;
+  /** @internal */
+  batch: RunningJob['batch'];
 
   /** @internal */
   constructor(

@@ -72,9 +72,11 @@ const WIRE_NAMES = [
   ['resultTtl', 'result_ttl_ms'],
 ] as const;
 
-/** Returns the name of a queue, unless no topic can have it. */
+/** Returns the name of a queue, unless it is too long or has control characters. */
 export function queueName(name: string, value: unknown): string {
-  if (Buffer.byteLength(nonEmpty(name, value)) <= TOPIC_BYTES_MAX) return value as string;
+  const queue = nonEmpty(name, value);
+  if (/\p{Cc}/u.test(queue)) throw new RangeError('the name of a queue cannot have control characters');
+  if (Buffer.byteLength(queue) <= TOPIC_BYTES_MAX) return queue;
   throw new RangeError(`the name of a queue has at most ${TOPIC_BYTES_MAX} bytes`);
 }
 

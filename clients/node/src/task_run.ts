@@ -154,9 +154,10 @@ export class Run implements RunningJob, Policy {
       return [['FAIL', 'DELAY', delay ?? 0], reason];
     }
     failed('which is final');
+    const thrown = error instanceof Error ? error : new Error(describe(error), { cause: error });
     for (const hook of this.attempt > this.maxDeliveries + HOOK_ATTEMPTS ? [] : this.#app.failureHooks) {
       const late = (): Error => new Error(`it has not ended within ${HOOK_TIME} ms`);
-      await withTimeout(HOOK_TIME, undefined, late, async () => await hook(this, error))
+      await withTimeout(HOOK_TIME, undefined, late, async () => await hook(this, thrown))
         .catch((failure: unknown) => this.#log(`has an onFailure hook that failed: ${formatFailure(failure)}`));
     }
     return [['FATAL'], reason];

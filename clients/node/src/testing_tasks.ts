@@ -20,9 +20,11 @@ export interface TaskRun<R> {
 }
 
 /** Returns a call as a worker would receive it. */
-function received({ prepared, call }: Outgoing): PreparedCall {
+function received({ prepared, call, options: { after } }: Outgoing): PreparedCall {
   const { app, task, payload, settings } = prepared;
-  return new PreparedCall(app, task, argumentsOf(app.json(), payload), payload, settings, call.headers);
+  const copy = new PreparedCall(app, task, argumentsOf(app.json(), payload), payload, settings, call.headers);
+  copy.batch = after && { size: after.count, failed: 0 };
+  return copy;
 }
 
 /** Runs one attempt inside the hooks, with all values passed through JSON. It rejects with the task's error. */
@@ -32,7 +34,7 @@ export async function runTask(given: Task<unknown[]> | PreparedCall, ...rest: un
   const [call, situation = {}] = given instanceof Task ? [given.prepare(...rest)] : [given, rest[0] as Situation];
   if (!(call instanceof PreparedCall)) throw new TypeError('runTask() takes a task or a prepared call');
   checkOptions(situation, 'attempt', 'batch', 'stopping', 'progress');
-  const { attempt = 1, batch, progress = [], signal = new AbortController().signal } = situation;
+  const { attempt = 1, batch = call.batch, progress = [], signal = new AbortController().signal } = situation;
   const { app, queue, headers } = call;
   const { name: task, handler, settings } = definitionNamed(app, call.task);
   const json = app.json();

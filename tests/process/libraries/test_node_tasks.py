@@ -274,7 +274,7 @@ def test_a_name_finds_one_task_and_values_arrive_equal_in_a_clean_context():
 
 
 def test_every_failure_is_logged_and_a_final_one_reaches_the_hook():
-    run_cases('finalFailures')
+    run_cases('finalFailures', 'thrownValues')
 
 
 def test_a_job_that_may_crash_runs_without_the_jobs_of_other_queues():
@@ -342,11 +342,15 @@ def test_mistakes_get_errors_that_name_them():
     run_cases('wrongArguments')
 
 
-def test_wrong_arguments_do_not_compile():
+def compile_strictly(folder, *names):
     modules = f'{node_library.build()}/node_modules'
+    run('node', f'{modules}/typescript/bin/tsc', '--strict', '--noEmit', '--module', 'node16', '--target', 'es2022', '--lib', 'es2022',
+        '--skipLibCheck', '--typeRoots', f'{modules}/@types', '--types', 'node', *names, cwd=folder)
+
+
+def test_wrong_arguments_do_not_compile():
     with project({'typed.mts': TYPED}) as folder:
-        run('node', f'{modules}/typescript/bin/tsc', '--strict', '--noEmit', '--module', 'node16', '--target', 'es2022', '--lib', 'es2022',
-            '--skipLibCheck', '--typeRoots', f'{modules}/@types', '--types', 'node', 'typed.mts', cwd=folder)
+        compile_strictly(folder, 'typed.mts')
 
 
 def test_the_command_serves_several_queues_and_stops_gracefully():

@@ -253,6 +253,14 @@ const cases = {
     assert.deepEqual(await runTask(task.prepare(), { progress }), { result: 1, progress: [1, 2, 3, 4, 5], chained: [] });
   },
 
+  async thrownValues() {
+    const seen = [];
+    app.onFailure((job, error) => seen.push([error instanceof Error, error.cause]));
+    await app.task('odd', { retries: 0 }, () => Promise.reject('declined')).enqueue();
+    await app.work({ untilEmpty: true });
+    assert.deepEqual(seen, [[true, 'declined']]);
+  },
+
   async withoutServer() {
     const shop = new Tasks(DATES);
     shop.aroundEnqueue((call, next) => next(call.headers.user = 'ann'));
@@ -269,6 +277,7 @@ const cases = {
     const { result, progress, chained } = await runTask(calls[0]);
     assert.deepEqual([result, progress, (await runTask(chained[0])).result], [null, ['ann'], order.at]);
     assert.deepEqual((await runTask(calls[2], { batch: { size: 1, failed: 1 } })).result, { size: 1, failed: 1 });
+    assert.deepEqual((await runTask(calls[2])).result, { size: 1, failed: 0 });
     await assert.rejects(runTask(charge, null), TypeError);
     await assert.rejects(runTask(shop.task('map', () => new Map())), /result is of type Map/);
     await assert.rejects(mail.enqueue(), /set SYNAXIS_NODES/);
@@ -541,6 +550,7 @@ const cases = {
     ]) await assert.rejects(task.enqueue(...args), message);
     assert.throws(() => task.options({ attempts: 3 }), /unknown option 'attempts'.*retries/);
     assert.throws(() => new Tasks({ queue: 'ü'.repeat(513) }), /at most 1024 bytes/);
+    for (const queue of ['a b\n', 'a\0b']) assert.throws(() => app.remote('note', { queue }), /control characters/);
     assert.throws(() => task.options({ priority: 4 }), RangeError);
     assert.throws(() => app.task('any', () => {}), /exists already/);
     assert.throws(() => app.task('both', { cron: '@daily', every: 100 }, () => {}), /either every, or cron/);
