@@ -95,7 +95,7 @@ class Job(Generic[_R]):
 
     def status(self) -> JobStatus:
         """Returns the job's state, with its progress, result or error."""
-        return run(self._status(self._app._cluster()))
+        return run(self._status(self._cluster()))
 
     def wait(self, timeout: Duration | None = None) -> JobStatus:
         """Returns the status once the job has ended, however it did. After `timeout`, it raises JobTimeoutError."""
@@ -110,14 +110,14 @@ class Job(Generic[_R]):
 
         A running job notices within 10 s, as in Queue.cancel(), and can commit neither its result nor its chain.
         """
-        return run(self._cancel(self._app._cluster(), force))
+        return run(self._cancel(self._cluster(), force))
 
     def promote(self) -> bool:
         """Makes a delayed or retrying job ready now, and returns False if it was neither."""
-        return run(self._promote(self._app._cluster()))
+        return run(self._promote(self._cluster()))
 
     async def astatus(self) -> JobStatus:
-        return await self._status(self._app._cluster(on_loop=True))
+        return await self._status(self._cluster(on_loop=True))
 
     async def await_end(self, timeout: Duration | None = None) -> JobStatus:
         """Is wait() for asyncio. It occupies no thread while it waits."""
@@ -127,13 +127,18 @@ class Job(Generic[_R]):
         return cast(_R, result_of(self.id, await self._await_end(self._wait(timeout)), self._app._codec, 'CANCELLED'))
 
     async def acancel(self, *, force: bool = False) -> bool:
-        return await self._cancel(self._app._cluster(on_loop=True), force)
+        return await self._cancel(self._cluster(on_loop=True), force)
 
     async def apromote(self) -> bool:
-        return await self._promote(self._app._cluster(on_loop=True))
+        return await self._promote(self._cluster(on_loop=True))
 
     def __repr__(self) -> str:
         return f'<synaxis.Job {self.id}>'
+
+    def _cluster(self, on_loop: bool = False) -> Cluster:
+        if self.id in self._app._captured_ids:
+            raise TypeError('this job was captured by a test, and never enqueued: pass its call to run_task()')
+        return self._app._cluster(on_loop)
 
     async def _status(self, cluster: Cluster) -> JobStatus:
         return status_from(self.id, await self._with_old_record(cluster, await self._describe(cluster)), self._app._codec)
@@ -149,14 +154,14 @@ class Job(Generic[_R]):
         return await describe(cluster, self.queue, self.id, 'GROUP', GROUP, *options)
 
     def _wait(self, timeout: Duration | None) -> Wait:
-        return Wait(self._app._cluster(), self.id, math.inf if timeout is None else seconds('timeout', timeout))
+        return Wait(self._cluster(), self.id, math.inf if timeout is None else seconds('timeout', timeout))
 
     def _end(self, wait: Wait) -> Description:
-        return run(self._with_old_record(self._app._cluster(), run(wait.run()), wait))
+        return run(self._with_old_record(self._cluster(), run(wait.run()), wait))
 
     async def _await_end(self, wait: Wait) -> Description:
         """Lets the blocking client's reader wake a task, so that one connection serves all threads and event loops."""
-        loop, cluster = asyncio.get_running_loop(), self._app._cluster(on_loop=True)
+        loop, cluster = asyncio.get_running_loop(), self._cluster(on_loop=True)
         done = cluster.runtime.event()
 
         def wake() -> None:

@@ -41,6 +41,9 @@ class Call:
     kwargs: dict[str, Any]
     headers: dict[str, str]
     id: str | None = None  # Only enqueue() sets this, once the job is stored.
+    unique: str | None = None
+    delay: float = field(default=0, compare=False)  # With the option `at`, this is the time until then.
+    _batch_size: int | None = field(default=None, repr=False, compare=False)  # Only a captured last step has this.
     _task: 'Task[..., Any]' = field(default=cast(Any, None), repr=False, compare=False)
     _payload: bytes = field(default=b'', repr=False, compare=False)
 
@@ -78,7 +81,8 @@ class Task(Generic[_P, _R]):
 
     def prepare(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Call:
         """Checks the arguments, and returns a call for Tasks.enqueue_many() or testing.run_task(). It sends nothing."""
-        return Call(self.name, self._options.queue, args, kwargs, self._headers(), _task=self, _payload=self._payload(args, kwargs))
+        return Call(self.name, self._options.queue, args, kwargs, self._headers(), unique=self._options.unique,
+                    delay=self._delay(), _task=self, _payload=self._payload(args, kwargs))
 
     def enqueue(self, /, *args: _P.args, **kwargs: _P.kwargs) -> Job[_R]:
         """Stores a job durably, and returns it. Arguments that do not fit the function or JSON raise TypeError."""

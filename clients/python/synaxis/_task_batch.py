@@ -40,6 +40,8 @@ async def enqueue_many(app: 'Tasks', calls: list[Call], then: Call | None, on_lo
         raise TypeError('the last step of a batch cannot have delay or at')
     made = [call._task._command(call, batch if number < len(calls) else None) for number, call in enumerate(calls, 1)]
     if app._captured is not None:
+        if batch:
+            made[-1][0]._batch_size = len(made) - 1
         ids = [app._capture(call) for call, _ in made]
     elif batch:
         *members, last = (command for _, command in made)

@@ -1,6 +1,7 @@
 """The options of tasks, and the header in which one call overrides them (docs/internals/libraries.md, "Tasks")."""
 import json
 import math
+import re
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, TypeAlias
@@ -81,6 +82,8 @@ def _checked(name: str, value: Any) -> Any:
         raise TypeError(f'{name} must be a string that is not empty, not {value!r}')
     if name == 'queue' and (size := len(encode(value))) > QUEUE_NAME_BYTES_MAX:
         raise ValueError(f'the name of a queue has at most {QUEUE_NAME_BYTES_MAX} bytes, not {size}')
+    if name == 'queue' and re.search(r'[\x00-\x1f\x7f-\x9f]', value):
+        raise ValueError(f'the name of a queue cannot have control characters, as {value!r} has')
     if name == 'at' and not (isinstance(value, datetime) and value.utcoffset() is not None):
         raise TypeError(f'at must be a datetime with a time zone, not {value!r}')
     if name == 'retry_on':

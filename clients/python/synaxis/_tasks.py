@@ -102,6 +102,7 @@ class Tasks:
         self._clients: dict[None, Client] = {}  # Threads agree on one client through setdefault().
         self._loops: dict[weakref.ref[asyncio.AbstractEventLoop], Cluster] = {}
         self._captured: list[Call] | None = None  # testing.captured() sets this.
+        self._captured_ids: set[str] = set()
         self._codec = NO_HOOKS
         self.connect(nodes, **connection)
 
@@ -297,7 +298,8 @@ class Tasks:
         """Collects a call for a test, and returns an ID that no real job has."""
         assert self._captured is not None
         self._captured.append(call)
-        return f'{call.queue}:9999:{len(self._captured)}'
+        self._captured_ids.add(id := f'{call.queue}:9999:{len(self._captured)}')
+        return id
 
     def _scope_of(self, kind: type[BaseException]) -> str:
         """Returns what a reason has before the name of an exception's class."""

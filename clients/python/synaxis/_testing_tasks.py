@@ -27,7 +27,9 @@ class _TestJob(RunningJob):
 
     def __init__(self, call: Call, *, attempt: int = 1, batch: Batch | None = None, stopping: bool = False,
                  progress: list[Any] | None = None) -> None:
-        counts = {f'synaxis-batch-{name}': count for name, count in zip(Batch._fields, batch or ())}
+        if batch is None and call._batch_size is not None:
+            batch = Batch(call._batch_size, 0)
+        counts = {f'synaxis-batch-{name}': str(count) for name, count in zip(Batch._fields, batch or ())}
         headers = [encode(word) for header in {**call.headers, **counts}.items() for word in header]
         fields = {'headers': headers, 'payload': call._payload, 'timestamp': int(time.time() * 1000)}
         super().__init__(call._task._app, call.queue, Delivery(id=call.id or f'{call.queue}:9999:0', number=attempt), fields, 0)
@@ -56,15 +58,25 @@ class _TestJob(RunningJob):
         return asyncio.run(call())
 
 
+def own_backend(backend: Any) -> Any:
+    """Returns a backend of Django, unless it is another one than this library's."""
+    if not isinstance(getattr(backend, 'app', None), Tasks):
+        raise TypeError('the backend is not synaxis.django.Backend: keep that one in the settings of your tests, and '
+                        'use synaxis.testing.captured() and run_task(), which need no server')
+    return backend
+
+
 def run_task(task: Any, /, *args: Any, **kwargs: Any) -> Run:
     """Runs one attempt of a task, or of one of Django's, in this thread and inside the hooks. Its exception propagates.
 
     Instead of a task and its arguments, pass a Call from prepare(), captured() or Run.chained. The keywords `attempt`,
     `batch` and `stopping` then set those attributes of the job. `progress` is a list to which the job appends its
     reports, and whose last item is its last_progress(), so a second run with that list resumes the first.
+    By default, the batch of a captured last step has its real size, and no failures.
     """
     if not isinstance(task, Call):
-        call = task.prepare(*args, **kwargs) if isinstance(task, Task) else task.get_backend().prepare(task, *args, **kwargs)
+        call = (task.prepare(*args, **kwargs) if isinstance(task, Task)
+                else own_backend(task.get_backend()).prepare(task, *args, **kwargs))
         with call._task._calling(call) as task:
             args, kwargs = (), {}
     job = _TestJob(task, *args, **kwargs)
@@ -77,7 +89,7 @@ def run_task(task: Any, /, *args: Any, **kwargs: Any) -> Run:
 @contextlib.contextmanager
 def captured(app: Any) -> Iterator[list[Call]]:
     """Collects the calls that any thread enqueues with a Tasks or a backend of Django, instead of sending them."""
-    tasks: Tasks = app if isinstance(app, Tasks) else app.app
+    tasks: Tasks = app if isinstance(app, Tasks) else own_backend(app).app
     outer, tasks._captured = tasks._captured, []
     try:
         yield tasks._captured

@@ -260,13 +260,16 @@ def problems(params):
 assert problems({}) == []
 single = lambda name='clean_up', **options: {'OPTIONS': {'tasks': {f'shop.tasks.{name}': options}}}
 assert problems(single(delay=5, unique='all', nx=True)) == problems(single(cron='0 3 * * *', tz='UTC')) == []
+assert problems(single(retries=1, backoff=5)) == problems({'OPTIONS': {'backoff': 5, **single(retries=1)['OPTIONS']}}) == []
 for rule in '@Daily', '*/15 1,3-5 2/3 JAN-mar fri-sun':
     assert problems(single(cron=rule)) == [], rule
 for params, word in [
         ({'OPTION': {}}, 'OPTION'), ({'QUEUES': 'mail'}, 'lists'), ({'QUEUES': ['']}, 'queue'),
         *(({'OPTIONS': {name: value}}, word) for name, value, word in [
             ('retrys', 5, 'retrys'), ('priority', 2, 'no effect'), ('imports', ['absent'], 'absent'),
-            ('nodes', 'localhost:port', 'port'), ('timeout', 'long', 'timeout')]),
+            ('nodes', 'localhost:port', 'port'), ('timeout', 'long', 'timeout'), ('backoff', 5, 'no task has retries'),
+            ('encode', str, 'decode')]),
+        (single(backoff=5), 'without retries'), (single(retry_on=OSError), 'without retries'),
         (single(retrys=5), 'retrys'), (single(retries='5'), 'retries'), (single(queue='mail'), 'queue_name'),
         (single(priority=1), 'no effect'), (single(tz='UTC'), 'no effect'), (single(nx=True), 'no effect'),
         (single(cron='0 3 * * *', tz='Berlin'), 'Berlin'), (single('charge', every=60), 'order'),
@@ -279,6 +282,22 @@ for params, word in [
 def idle():
     pass
 assert problems({})[0].startswith('synaxis.W001 __main__.idle')
+'''
+WITHOUT_SERVER = '''
+import unittest, django
+django.setup()
+from django.tasks import default_task_backend as backend
+from django.test import override_settings
+from synaxis.testing import captured, run_task
+from shop.tasks import clean_up
+raises = unittest.TestCase().assertRaisesRegex
+
+with captured(backend), raises(TypeError, 'captured by a test'):
+    clean_up.enqueue().refresh()
+with override_settings(TASKS={'default': {'BACKEND': 'django.tasks.backends.immediate.ImmediateBackend'}}):
+    for use in clean_up.chain, clean_up.prepare, lambda: run_task(clean_up), captured(backend).__enter__:
+        with raises(TypeError, 'keep that one.*captured'):
+            use()
 '''
 TRACED = '''
 import json, synaxis
@@ -339,6 +358,11 @@ def test_the_check_refuses_options_that_would_not_work() -> None:
         project.run('-c', CHECKS)
         (project.folder / 'settings.py').write_text(SETTINGS + manual()[0].replace('"retries"', '"retrys"'))
         assert 'synaxis.E001' in project.run('manage.py', 'check', code=1)
+
+
+def test_mistakes_in_tests_get_errors_that_name_the_remedy() -> None:
+    with application() as (app, _):
+        shop(app, manual()[0], TASKS).run('-c', WITHOUT_SERVER)
 
 
 def test_django_keeps_its_contract():

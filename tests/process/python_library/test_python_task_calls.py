@@ -42,6 +42,8 @@ def test_two_tasks_cannot_share_a_name():
     for kind, words, mistake in ((ValueError, 'another schedule', lambda: app.remote('b', every=1).schedule('daily')),
                                  (TypeError, 'name=', lambda: app.task(functools.partial(len, ''))),
                                  (ValueError, '1024 bytes', lambda: app.task(queue='é' * 513)),
+                                 (ValueError, 'control characters', lambda: app.task(queue='a b\n')),
+                                 (ValueError, 'control characters', lambda: app.remote('a', queue='a\0b')),
                                  (ValueError, 'too long', lambda: app.remote('a', queue='q' * 507, every=1).schedule('a')),
                                  (TypeError, 'not empty', lambda: app.work(['mail', '']))):
         with raises(kind, words):
@@ -208,9 +210,18 @@ def test_tasks_and_their_callers_are_tested_without_a_server():
     assert run.progress == [1, 2] and [(call.task, call.args, call.kwargs) for call in run.chained] == [(report.name, (), {'id': ID})]
     assert run_task(run.chained[0], batch=synaxis.Batch(3, 1)).result == [ID, threading.get_ident(), 1] and tenants == ['ann'] * 2
     with synaxis.testing.captured(app) as calls:
-        export.enqueue(3)
+        job = export.options(unique='all', delay=30).enqueue(3)
         app.enqueue_many([export.prepare(1)], then=report.prepare(2))
-    assert [call.args for call in calls] == [(3,), (1,), (2,)]
+    assert [call.args for call in calls] == [(3,), (1,), (2,)] and "unique='all', delay=30" in repr(calls[0])
+    for ask in job.status, job.result, job.cancel, app.job(job.id).wait:
+        with raises(TypeError, 'captured by a test'):
+            ask()
+    with synaxis.testing.captured(app) as steps:
+        count = app.task(lambda: [*synaxis.current_job().batch], name='count')
+        for size in 0, 2:
+            app.enqueue_many([export.prepare(1)] * size, then=count.prepare())
+    assert [run_task(steps[0]).result, run_task(steps[3]).result] == [[0, 0], [2, 0]]
+    assert run_task(steps[3], batch=synaxis.Batch(2, 1)).result == [2, 1]
     with raises(synaxis.Postpone):
         run_task(calls[0], stopping=True, progress=(progress := []))
     assert progress == [1] and run_task(calls[0], progress=progress).progress == [1, 2, 3]

@@ -18,6 +18,7 @@ from .._runtime import run
 from .._task import Call
 from .._task_batch import Jobs
 from .._tasks import Tasks
+from .._testing_tasks import own_backend
 from ._app import App, declare, declared
 
 __all__ = ['Backend', 'Results', 'Task']
@@ -43,10 +44,10 @@ class Task(DjangoTask):
         return dataclasses.replace(self, overrides={**self.overrides, **options})
 
     def prepare(self, /, *args: Any, **kwargs: Any) -> Any:
-        return self.get_backend().prepare(self, *args, **kwargs)
+        return own_backend(self.get_backend()).prepare(self, *args, **kwargs)
 
     def chain(self, /, *args: Any, **kwargs: Any) -> None:
-        self.get_backend().chain(self, *args, **kwargs)
+        own_backend(self.get_backend()).chain(self, *args, **kwargs)
 
 
 class Results(list[TaskResult]):

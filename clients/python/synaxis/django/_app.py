@@ -45,6 +45,7 @@ from ._cron import check_cron
 from ._results import CALL_HEADER, STATUS, call_in, change, finish, history_of, result_of, task_error, using_in
 
 _DJANGOS_OWN = {'queue': 'queue_name', 'priority': 'priority', 'at': 'run_after'}
+_RETRY_OPTIONS = {'backoff', 'backoff_max', 'retry_on'}
 _caches_of_thread = threading.local()
 
 declared: dict[str, DjangoTask] = {}  # by module path
@@ -80,6 +81,7 @@ class App(Tasks):
         self._alias, self._queue_names, self._sender = backend.alias, backend.queues, type(backend)
         _effective({name: value for name, value in options.items() if name != 'queue'})
         super().__init__(**options)
+        self._given = options.keys()
         self.around_run(self._as_request)
         self.on_failure(self._announce_failure)
 
@@ -90,6 +92,8 @@ class App(Tasks):
         seconds('timeout', self._connection['timeout'])
         if self._connection['nodes']:
             _parse_nodes(self._connection['nodes'])
+        if self._codec.encode and not self._codec.decode:
+            raise TypeError("the option 'encode' needs 'decode', or a value would not arrive equal")
         for name in [*self._task_options, *declared]:
             try:
                 if not (task := _find_declared(name)):
@@ -104,8 +108,13 @@ class App(Tasks):
                     raise TypeError(f'the option {min(ignored)!r} has no effect without a schedule')
                 if options.nx and not (options.id or options.unique):
                     raise TypeError("the option 'nx' has no effect without id or unique")
+                if not options.retries and (ignored := _RETRY_OPTIONS & given.keys()):
+                    raise TypeError(f'the option {min(ignored)!r} has no effect without retries')
             except (TypeError, ValueError) as error:
                 raise ValueError(f'{name}: {error}') from None
+        is_retried = self._defaults.retries or any(task._options.retries for task in self._tasks.values())
+        if not is_retried and (ignored := _RETRY_OPTIONS & self._given):
+            raise TypeError(f'the option {min(ignored)!r} has no effect, because no task has retries')
 
     def prepare(self, task: DjangoTask, args: Iterable[Any], kwargs: Mapping[str, Any]) -> Call:
         prepared = self._register(task).options(**self._placement(task), **_effective(getattr(task, 'overrides', {})))
@@ -123,7 +132,7 @@ class App(Tasks):
             job = self.job(id)
         except ValueError:
             raise TaskResultDoesNotExist(id) from None
-        cluster = self._cluster(on_loop)
+        cluster = job._cluster(on_loop)
         description = await job._with_old_record(cluster, await job._describe(cluster, 'PAYLOAD'))
         status, call = status_from(job.id, description, self._codec), call_in(description, self._codec)
         if not (status.state in STATUS and 'args' in call):
