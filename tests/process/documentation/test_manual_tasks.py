@@ -7,10 +7,11 @@ from collections.abc import Iterator, Sequence
 
 from harness import BINARY, ROOT, Skip
 from libraries.test_node_client import one_node
-from libraries.test_node_tasks import project, run, worker_command
+from libraries.test_node_tasks import compile_strictly, project, run, worker_command
 from support.manual_examples import PYTHON, read
 from support.manual_pages import examples
 from support.python_client_help import PATIENCE
+from test_drivers import node_modules
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -54,6 +55,12 @@ job = app.remote('tomorrow', queue='node').enqueue(datetime.fromisoformat('2030-
 subprocess.run(['node', 'dates.mjs'], check=True)
 assert job.result(60) == [datetime.fromisoformat('2030-05-02T10:00+00:00'), Decimal('0.10')]
 """
+# A TypeScript user declares the types of the examples' own variables and progress, and changes nothing else.
+ANNOTATIONS = {
+    '(order) => console': '(order: number) => console', 'function (order)': 'function (order: number)',
+    'chargeAll(orders)': 'chargeAll(orders: number[])', '(product) =>': '(product: number) =>', '(pages)': '(pages: number)',
+    'progress = []': 'progress: number[] = []', 'lastProgress()': 'lastProgress<number>()',
+    '(name, kind, parent, action)': "(name: string, kind: SpanKind, parent: import('@opentelemetry/api').Context, action: () => Promise<unknown>)"}
 
 
 def blocks(comment: str) -> list[str]:
@@ -107,6 +114,19 @@ def test_the_shops_unit_tests_pass_without_a_server() -> None:
     with project(files()) as folder:
         assert '4 passed' in run(PYTHON, '-m', 'pytest', env=environment(), cwd=folder)
         assert 'pass 3' in run('node', '--test', 'shop.test.mjs', env=environment(), cwd=folder)
+
+
+@traits(tier='full')
+def test_the_node_examples_compile_as_strict_typescript() -> None:
+    sources = {name: text for name, text in files().items() if name in ('shop.mjs', 'order.mjs', 'shop.test.mjs')}
+    sources['dates.mjs'] = "import { Tasks } from 'synaxis';\n" + blocks('runs it as dates.mjs')[0]
+    sources['traced.mjs'] = "import { app } from './shop.mjs';\n" + blocks('test_node_tasks runs it')[0]
+    assert len(sources) == PAGE.count('```js\n')
+    for plain, typed in ANNOTATIONS.items():
+        sources = {name.replace('.mjs', '.mts'): text.replace(plain, typed) for name, text in sources.items()}
+    with project(sources) as folder:
+        os.symlink(f'{node_modules()}/node_modules/@opentelemetry', f'{folder}/node_modules/@opentelemetry')
+        compile_strictly(folder, *sources)
 
 
 def test_the_python_shop_and_the_shells_commands() -> None:
