@@ -31,6 +31,7 @@ struct message_reply {
     struct name_entry of_key;
     struct list of_waits; /* QUEUE.WAIT: in stream_readers.waits */
     bool lacks_message;   /* QQ_DESCRIBE: the message at `next` has all its rows but the last. */
+    uint32_t disk_waits;  /* QQ_DESCRIBE: how often it has waited for the disk */
     struct timer timer;   /* is armed while the reply is in idle_readers */
     bool found_nothing;   /* Its last step showed that only a change of its key can give it entries. */
     bool is_perishable;   /* Its stream entries could be deleted, so it may be built before its receiver has room. */

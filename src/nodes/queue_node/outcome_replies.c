@@ -63,11 +63,20 @@ static bool put_stored_message(struct node_group *g, struct message_reply *f, st
     return true;
 }
 
+/* Reading from disk takes one message at a time, so a wait returns what it has after some reads. Its client sends the
+ * remaining messages again, which is why a longer list gets more reads. */
+static bool has_enough(const struct message_reply *f)
+{
+    enum { DISK_WAITS_MIN = 8, MESSAGES_PER_DISK_WAIT = 16 };
+    return f->out.len >= FILL_BYTES_MAX ||
+           (f->count > 0 && f->disk_waits >= DISK_WAITS_MIN + f->query.count / MESSAGES_PER_DISK_WAIT);
+}
+
 bool reply_step_describe(struct node_group *g, struct message_reply *f)
 {
     const struct queue_query *q = &f->query;
     f->found_nothing = false;
-    for (; f->next < q->count && (f->lacks_message || f->out.len < FILL_BYTES_MAX); f->next++) {
+    for (; f->next < q->count && (f->lacks_message || !has_enough(f)); f->next++) {
         struct description d = describe(g, q, f->next);
         if (!f->lacks_message && q->wait_ms > 0 && !job_is_over(d.state.state)) {
             continue;
@@ -75,6 +84,7 @@ bool reply_step_describe(struct node_group *g, struct message_reply *f)
         f->topic = name_at(q, f->next).topic;
         f->lacks_message = f->lacks_message || put_description(g, f, &d);
         if (!f->lacks_message || !put_stored_message(g, f, name_at(q, f->next), d.has_message)) {
+            f->disk_waits++;
             return false;
         }
         f->lacks_message = false;
