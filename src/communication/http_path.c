@@ -8,8 +8,10 @@
 bool utf8_valid(slice_t s)
 {
     for (size_t i = 0; i < s.len;) {
-        uint32_t code = 0;
-        size_t n = utf8_at(s, i, &code);
+        /* Eight bytes of ASCII without a NUL pass at once. */
+        uint64_t word = s.ptr[i] < 0x80 && s.len - i >= 8 ? le64_get(s.ptr + i) : 0;
+        uint32_t code = 1;
+        size_t n = ((word | (word - 0x0101010101010101)) & 0x8080808080808080) == 0 ? 8 : utf8_at(s, i, &code);
         if (n == 0 || code == 0) {
             return false;
         }

@@ -219,6 +219,7 @@ void json_put_string(struct buf *out, slice_t s)
         buf_append_str(out, "\"}");
         return;
     }
+    buf_reserve(out, s.len + s.len / 4); /* Growing step by step would copy a large text several times. */
     buf_put_u8(out, '"');
     log_escape_json(out, s);
     buf_put_u8(out, '"');

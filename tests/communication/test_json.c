@@ -274,9 +274,48 @@ static void credentials_are_read(void **state)
     buf_fini(&scratch);
 }
 
+/* Long ASCII text is checked and escaped in blocks, so each character is tried at each place of one, and across two. */
+static void a_character_is_written_alike_at_every_place(void **state)
+{
+    (void)state;
+    static const char *const others[][2] = {{"\xc3\xa9", "\xc3\xa9"}, {"\xe2\x80\xa8", "\\u2028"}, {"\x80", NULL}, {"\xc3", NULL}};
+    struct buf text = {0}, got = {0}, want = {0};
+    char padding[61] = {0};
+    memset(padding, 'x', sizeof padding - 1);
+    for (int at = 0; at < 60; at++) {
+        for (int c = 0; c < 128 + 4; c++) {
+            char one[2] = {(char)c}, escaped[8];
+            snprintf(escaped, sizeof escaped, c < 0x20 || c == 0x7f ? "\\u%04x" : c == '"' || c == '\\' ? "\\%c" : "%c", c & 0x7f);
+            const char *form = c >= 128 ? others[c - 128][1] : c > 0 ? escaped : NULL;
+            text.len = got.len = want.len = 0;
+            buf_append(&text, padding, (size_t)at);
+            buf_append_slice(&text, c < 128 ? slice_of(one, 1) : slice_str(others[c - 128][0]));
+            buf_append_str(&text, padding + at);
+            json_put_string(&got, buf_slice(&text));
+            if (form == NULL) {
+                assert_memory_equal(got.ptr, "{\"encoding\":\"base64\"", 20);
+                continue;
+            }
+            buf_printf(&want, "\"%.*s%s%s\"", at, padding, form, padding + at);
+            assert_true(slice_eq(buf_slice(&got), buf_slice(&want)));
+        }
+    }
+    text.len = got.len = want.len = 0;
+    for (int i = 0; i < 100; i++) { /* Blocks may consist of escapes alone. */
+        buf_append_str(&text, i < 50 ? "\n" : "\"\t\\");
+        buf_append_str(&want, i < 50 ? "\\u000a" : "\\\"\\u0009\\\\");
+    }
+    json_put_string(&got, buf_slice(&text));
+    assert_true(slice_eq(slice_of(got.ptr + 1, got.len - 2), buf_slice(&want)));
+    buf_fini(&text);
+    buf_fini(&got);
+    buf_fini(&want);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_character_is_written_alike_at_every_place),
         cmocka_unit_test(i31_bodies_that_are_not_ours),
         cmocka_unit_test(i31_depth_and_size_have_an_end),
         cmocka_unit_test(fields_are_asked_for_by_name),

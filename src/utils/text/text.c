@@ -62,6 +62,33 @@ void text_put_json_escape(struct buf *out, uint32_t code)
     buf_printf(out, "\\u%04x", code);
 }
 
+bool text_put_json_block(struct buf *out, const uint8_t *p)
+{
+    const uint64_t ones = UINT64_MAX / 0xff, places = 0x8040201008040201;
+    if ((le64_get(p) | le64_get(p + 8)) & ones << 7) {
+        return false;
+    }
+    int8_t block __attribute__((vector_size(16)));
+    memcpy(&block, p, 16);
+    uint8_t *to = memcpy(buf_reserve(out, 16 * sizeof "\\u0000"), p, 16);
+    block = (block < 0x20) | (block == 0x7f) | (block == '"') | (block == '\\');
+    /* Each multiplication gathers eight results into one byte, so that `mask` has a bit for each escape. */
+    uint64_t low = le64_get((uint8_t *)&block) & places, high = le64_get((uint8_t *)&block + 8) & places;
+    for (uint64_t mask = low * ones >> 56 | high * ones >> 56 << 8; mask != 0; mask &= mask - 1) {
+        size_t k = (size_t)__builtin_ctzll(mask);
+        if (p[k] == '"' || p[k] == '\\') {
+            to++[k] = '\\';
+            memcpy(to + k, p + k, 16);
+        } else {
+            memcpy(to + k, (uint8_t[]){'\\', 'u', '0', '0', '0' + p[k] / 16, "0123456789abcdef"[p[k] % 16]}, 6);
+            to += 5;
+            memcpy(to + k + 1, p + k + 1, 16);
+        }
+    }
+    out->len = (size_t)(to + 16 - out->ptr);
+    return true;
+}
+
 uint32_t text_distance(slice_t typed, slice_t word)
 {
     uint32_t row[64];

@@ -16,6 +16,9 @@ void utf8_put(struct buf *out, uint32_t code);
 bool text_is_hidden(uint32_t code);
 /* Appends a code point as the JSON escape \uNNNN, or as a surrogate pair of two escapes if it is above U+FFFF. */
 void text_put_json_escape(struct buf *out, uint32_t code);
+/* Appends the 16 bytes at `p`, escaped for a JSON string. If some are not ASCII, it appends nothing and returns false.
+ * 32 bytes must be readable at `p`. */
+bool text_put_json_block(struct buf *out, const uint8_t *p);
 
 /* Returns a letter as a capital, a dash as an underscore, and any other byte unchanged. */
 static inline uint8_t text_fold(uint8_t b)
