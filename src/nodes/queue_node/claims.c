@@ -26,7 +26,7 @@ struct parked_at { /* one partition that somebody waits at */
     struct map_node by_key;
     uint64_t topic;
     uint32_t partition;
-    struct list queues; /* wait_queue.of_partition */
+    struct list queues; /* wait_queue.of_partition; those with is_paused come last, so that a publish need not visit them */
 };
 
 /* The claims of one consumer group at one partition. It exists as long as it has any, proposed or not. */
@@ -38,6 +38,7 @@ struct wait_queue {
     struct list offers;   /* the same for the watches, which take no turn */
     struct list expecting; /* in group_queue.queues_expecting, which counts as one of n_claims */
     uint64_t expected_index; /* a PUBLISH whose message is on offer although it is not applied yet, or 0 */
+    bool is_paused;       /* Its consumer group was found paused, and only messages have arrived since. */
     uint32_t n_claims;
     uint64_t requested;   /* the sum of COUNT over its claims that are in the log */
     uint64_t publish_no;  /* the last PUBLISH operation that it had a message in (group_queue.publishes) */
@@ -124,11 +125,13 @@ static struct parked *parked_find(struct group_queue *q, struct request_id req)
 
 static struct wait_queue *wait_queue_get(struct parked_at *a, slice_t group)
 {
+    struct list *last_unpaused = &a->queues;
     list_each(it, &a->queues) {
         struct wait_queue *w = CONTAINER_OF(it, struct wait_queue, of_partition);
         if (slice_eq(buf_slice(&w->group), group)) {
             return w;
         }
+        last_unpaused = w->is_paused ? last_unpaused : it;
     }
     struct wait_queue *w = xcalloc(1, sizeof *w);
     w->at = a;
@@ -136,7 +139,7 @@ static struct wait_queue *wait_queue_get(struct parked_at *a, slice_t group)
     list_init(&w->to_check);
     list_init(&w->waiting);
     list_init(&w->offers);
-    list_push_back(&a->queues, &w->of_partition);
+    list_push_front(last_unpaused, &w->of_partition);
     return w;
 }
 
@@ -542,14 +545,35 @@ void queue_claims_serve(struct node *n, struct node_group *g)
     }
 }
 
-void queue_claims_wake(struct node_group *g, uint64_t topic, uint32_t partition)
+/* Returns the first queue after `l` whose consumer group is not paused, or NULL. Those that it passes move to the end. */
+static struct wait_queue *next_unpaused(const struct node_group *g, struct parked_at *a, struct list *l)
+{
+    for (struct wait_queue *w; l->next != &a->queues && !(w = CONTAINER_OF(l->next, struct wait_queue, of_partition))->is_paused;) {
+        w->is_paused = queue_sm_is_paused(queue_machine(g)->sm, a->topic, a->partition, buf_slice(&w->group));
+        if (!w->is_paused) {
+            return w;
+        }
+        list_remove(&w->of_partition);
+        list_push_back(&a->queues, &w->of_partition);
+    }
+    return NULL;
+}
+
+void queue_claims_wake(struct node_group *g, uint64_t topic, uint32_t partition, bool wakes_paused)
 {
     struct parked_at *a = at_find(group_queue(g), topic, partition);
     if (a == NULL) {
         return;
     }
-    list_each(it, &a->queues) {
-        wait_queue_check_later(group_queue(g), CONTAINER_OF(it, struct wait_queue, of_partition));
+    if (wakes_paused) {
+        list_each(it, &a->queues) {
+            CONTAINER_OF(it, struct wait_queue, of_partition)->is_paused = false;
+            wait_queue_check_later(group_queue(g), CONTAINER_OF(it, struct wait_queue, of_partition));
+        }
+        return;
+    }
+    for (struct wait_queue *w = next_unpaused(g, a, &a->queues); w != NULL; w = next_unpaused(g, a, &w->of_partition)) {
+        wait_queue_check_later(group_queue(g), w);
     }
 }
 
@@ -595,8 +619,8 @@ void queue_claims_follow(struct node *n, struct node_group *g, uint64_t topic, u
     if (a == NULL) {
         return;
     }
-    list_each(l, &a->queues) {
-        wait_queue_follow_publish(n, g, CONTAINER_OF(l, struct wait_queue, of_partition));
+    for (struct wait_queue *w = next_unpaused(g, a, &a->queues); w != NULL; w = next_unpaused(g, a, &w->of_partition)) {
+        wait_queue_follow_publish(n, g, w);
     }
 }
 

@@ -293,7 +293,7 @@ void queue_deliver(struct node *n, struct node_group *g)
     deliver_results(n, g);
     struct queue_out *out = &queue_here(n)->out;
     for (uint32_t i = 0; i < out->n_woken && group_queue(g)->n_parked > 0; i++) {
-        queue_claims_wake(g, out->woken[i].topic, out->woken[i].partition);
+        queue_claims_wake(g, out->woken[i].topic, out->woken[i].partition, out->wakes_paused);
     }
     queue_claims_serve(n, g);
     for (uint32_t i = 0; i < out->n_woken && group_queue(g)->n_waiting_replies > 0; i++) {

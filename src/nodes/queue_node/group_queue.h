@@ -157,7 +157,7 @@ void queue_claim_cancel(struct node *n, struct node_group *g, node_id_t from, ui
 /* A claim of req was applied. True: it is parked again or was somebody's who is gone, there is nothing to answer. */
 bool queue_claim_applied(struct node *n, struct node_group *g, const struct queue_result *r);
 /* Notes that a partition has changed, so that the next queue_claims_serve checks the claims that wait there. */
-void queue_claims_wake(struct node_group *g, uint64_t topic, uint32_t partition);
+void queue_claims_wake(struct node_group *g, uint64_t topic, uint32_t partition, bool wakes_paused);
 /* Proposes as many waiting claims as the available messages can satisfy. If the log is busy, the next call continues. */
 void queue_claims_serve(struct node *n, struct node_group *g);
 void queue_claims_behind(struct node *n, struct node_group *g, slice_t op); /* op was proposed; if it is a PUBLISH, claims follow it */

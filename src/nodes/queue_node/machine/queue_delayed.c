@@ -403,7 +403,7 @@ void delayed_on_timer(struct queue_sm *sm, struct delayed *d)
     p->n_delayed--;
     p->delays->n_due++;
     delay_tree_add(tree_of(d), d);
-    list_each (it, &p->positions_all) {
+    for (struct list *it = p->positions_all.next; d->n_deferring > 0 && it != &p->positions_all; it = it->next) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
         if (delayed_has_slot(d, pos->slot)) {
             pos->n_waiting--;
@@ -411,7 +411,7 @@ void delayed_on_timer(struct queue_sm *sm, struct delayed *d)
             pos->n_available++;
         }
     }
-    queue_emit_woken(sm, p);
+    queue_emit_arrival(sm, p);
     if (!delayed_release(sm, d)) {
         part_dirty(sm, p);
     }

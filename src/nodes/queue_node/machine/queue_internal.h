@@ -216,7 +216,7 @@ struct partition {
     struct topic_size size;
     struct topic *topic;
     uint64_t serial;
-    uint32_t number;
+    uint32_t number, n_positions;
     uint64_t start, floor, end;
     uint64_t deliveries;       /* number of the newest delivery, of any consumer group */
     struct stream_id last_id, max_deleted_id;
@@ -239,7 +239,7 @@ struct partition {
     struct queue_due age;
     struct map positions;
     struct list positions_all;
-    uint32_t n_positions;
+    const struct position *last_named; /* what position_by_digest() found last, or NULL; not replicated */
     struct partition *next_dirty;
     bool dirty;
     bool is_small;             /* its messages are in `small` instead of the message store (queue_small_streams.c) */
@@ -311,8 +311,7 @@ struct queue_sm {
     struct list topics_all, partitions, streams;
     const struct topic *keys_at; /* where the last listing of streams stopped; NULL: unknown */
     uint64_t keys[DATABASES];  /* streams that are keys, as far as queue_sm_measure has looked */
-    uint64_t n_partitions;
-    uint64_t n_limiters;
+    uint64_t n_partitions, n_limiters;
     struct list ceilings; /* the limiters that have a ceiling; their order is not replicated */
     bool key_streams;          /* streams belong to keys (queue_key_streams.h) */
     bool hides_keys;           /* during an apply whose caller updates the key itself: nothing goes to queue_out.keys */
@@ -409,6 +408,7 @@ static inline void queue_event(struct queue_sm *sm, enum queue_event_kind kind, 
 void queue_emit_appended(struct queue_sm *sm, const struct queue_appended *m);
 void queue_emit_trimmed(struct queue_sm *sm, const struct partition *p, uint64_t start);
 void queue_emit_woken(struct queue_sm *sm, struct partition *p);
+void queue_emit_arrival(struct queue_sm *sm, struct partition *p); /* the same for a message that is new or due */
 
 /* queue_tree.c: ordered sets of pends, by offset. */
 void tree_add(struct pend **root, enum pend_tree tree, struct pend *r);

@@ -188,9 +188,12 @@ void job_track(struct queue_sm *sm, struct partition *p, const struct publish_it
 
 const struct position *position_by_digest(const struct partition *p, uint64_t group)
 {
+    if (p->last_named != NULL && p->last_named->name_digest == group) {
+        return p->last_named;
+    }
     for (const struct list *it = p->positions_all.next; group != 0 && it != &p->positions_all; it = it->next) {
         if (CONTAINER_OF(it, struct position, all)->name_digest == group) {
-            return CONTAINER_OF(it, struct position, all);
+            return ((struct partition *)p)->last_named = CONTAINER_OF(it, struct position, all);
         }
     }
     return NULL;

@@ -64,7 +64,7 @@ uint64_t part_bytes(const struct partition *p)
 uint64_t part_min_next(const struct partition *p)
 {
     uint64_t min = UINT64_MAX;
-    list_each(it, (struct list *)&p->positions_all) {
+    for (const struct list *it = p->positions_all.next; min > p->floor && it != &p->positions_all; it = it->next) { /* Q12 */
         uint64_t next = CONTAINER_OF(it, struct position, all)->next;
         min = next < min ? next : min;
     }
@@ -361,7 +361,7 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
         delayed_add(sm, p, &(struct delayed){.offset = p->end, .due_ms = due_ms, .id = id, .key = key, .priority = it->priority, .has_own_age = has_own_age,
                                              .size = published_size(sm, p, it->body.len)});
     } else {
-        queue_emit_woken(sm, p);
+        queue_emit_arrival(sm, p);
     }
     struct queue_appended m = {p->topic->id, p->number, p->end, id, it->flags & (uint8_t)~(MESSAGE_CREATED_TOPIC | MESSAGE_NX | MESSAGE_NONCE), it->body};
     if (!p->is_small || !small_append(sm, p, &m)) {
@@ -461,7 +461,9 @@ static bool delays_are_full(const struct queue_sm *sm, const struct partition *p
     if (sm->cluster_version < FEATURE_SHARED_GROUPS || p->topic->config.stream) {
         return bound_reached(sm->opt.bounds, BOUND_DELAYED, most + more);
     }
-    list_each(it, (struct list *)&p->positions_all) {
+    /* A position counts only the partition's records and its own pends, so it is mostly clear that none is full. */
+    bool may_be_full = (p->n_delayed + sm->n_slabs * PENDS_PER_SLAB + more) / LIMIT_DELAYED_FACTOR >= bound_of(sm->opt.bounds, BOUND_DELAYED);
+    for (const struct list *it = p->positions_all.next; may_be_full && it != &p->positions_all; it = it->next) {
         uint32_t delayed = CONTAINER_OF(it, struct position, all)->n_delayed;
         most = delayed > most ? delayed : most;
     }

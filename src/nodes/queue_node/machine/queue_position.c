@@ -102,6 +102,7 @@ void position_free(struct queue_sm *sm, struct position *pos)
     map_fini(&pos->consumers_by_name);
     map_remove(&pos->part->positions, &pos->by_name);
     list_remove(&pos->all);
+    pos->part->last_named = NULL;
     set_position_count(sm, pos->part, pos->part->n_positions - 1);
     position_count_bytes(sm, pos, &pos->consumer_bytes, -(STREAM_GROUP_BYTES + pos->name_len));
     queue_keys_notify(sm, pos->part->topic);

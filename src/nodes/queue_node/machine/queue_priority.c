@@ -159,7 +159,7 @@ static uint64_t cursor_of(const struct position *pos, uint8_t priority)
 uint64_t lane_lowest_cursor(const struct partition *p, uint8_t priority)
 {
     uint64_t lowest = p->n_positions > 0 ? UINT64_MAX : p->lanes->floor[priority];
-    list_each (it, (struct list *)&p->positions_all) {
+    for (const struct list *it = p->positions_all.next; lowest > p->floor && it != &p->positions_all; it = it->next) {
         uint64_t cursor = cursor_of(CONTAINER_OF(it, struct position, all), priority);
         lowest = cursor < lowest ? cursor : lowest;
     }

@@ -189,6 +189,12 @@ void queue_sm_groups(const struct queue_sm *sm, uint64_t topic, uint32_t partiti
     }
 }
 
+bool queue_sm_is_paused(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group)
+{
+    const struct position *pos = pos_find(sm, topic, partition, group);
+    return pos != NULL && pos->is_paused;
+}
+
 bool queue_sm_group(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group, struct group_info *out)
 {
     const struct position *pos = pos_find(sm, topic, partition, group);

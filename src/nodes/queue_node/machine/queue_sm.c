@@ -19,6 +19,7 @@ void queue_out_clear(struct queue_out *o)
     buf_clear(&o->names);
     buf_clear(&o->keys);
     o->n_results = o->n_appended = o->n_trimmed = o->n_woken = o->n_departed = o->n_events = 0;
+    o->wakes_paused = false;
 }
 
 void queue_out_fini(struct queue_out *o)
@@ -63,6 +64,12 @@ void queue_emit_trimmed(struct queue_sm *sm, const struct partition *p, uint64_t
 }
 
 void queue_emit_woken(struct queue_sm *sm, struct partition *p)
+{
+    sm->out->wakes_paused = true;
+    queue_emit_arrival(sm, p);
+}
+
+void queue_emit_arrival(struct queue_sm *sm, struct partition *p)
 {
     struct queue_out *o = sm->out;
     if (p->woken_index == sm->index) {

@@ -315,6 +315,7 @@ struct queue_out {
     uint32_t n_trimmed, cap_trimmed;
     struct queue_woken *woken;
     uint32_t n_woken, cap_woken;
+    bool wakes_paused; /* `woken` has another cause than messages that are new or due, which no paused group may take. */
     struct queue_departed *departed;
     uint32_t n_departed, cap_departed;
     struct queue_event *events;
@@ -403,6 +404,7 @@ bool queue_sm_note_poll(struct queue_sm *sm, const struct queue_claim *c, uint64
 /* Returns an upper bound of the messages that a consumer group could claim at a partition now. Returns UINT64_MAX if
  * the group has no position there: every claim then creates one or is refused. */
 uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
+bool queue_sm_is_paused(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
 /* What a claim would find first. */
 struct queue_offer {
     uint8_t level;     /* 0 if it would wait; otherwise 1 plus the highest priority */

@@ -186,10 +186,11 @@ uint64_t part_next_trimmable(const struct queue_sm *sm, const struct partition *
 uint64_t part_trim_steps(const struct queue_sm *sm, const struct partition *p)
 {
     uint64_t steps = 0;
-    list_each (it, &p->positions_all) {
+    bool visits = part_includes_held(sm, p) && p->topic->config.ordered;
+    for (const struct list *it = p->positions_all.next; visits && it != &p->positions_all; it = it->next) {
         steps += CONTAINER_OF(it, struct position, all)->pends_by_offset.count;
     }
-    return part_includes_held(sm, p) && p->topic->config.ordered ? steps : 0;
+    return steps;
 }
 
 uint64_t part_trim_stored(struct queue_sm *sm, struct partition *p, uint64_t to)
