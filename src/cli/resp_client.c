@@ -171,14 +171,30 @@ void resp_command(struct buf *out, const slice_t *argv, uint32_t argc)
     }
 }
 
-static bool send_all(struct resp_client *c, uint64_t deadline_ms, slice_t bytes)
+/* Appends what has arrived to c->in. Returns NULL, or why the connection has failed. */
+static const char *receive(struct resp_client *c)
+{
+    if (!try_reserve(&c->in, CHANNEL_RECV_BYTES_MAX)) {
+        return "there is not enough memory for the reply";
+    }
+    ssize_t n = channel_recv(&c->wire, &c->in);
+    bool failed = n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR);
+    return failed ? channel_failure(&c->wire, n == 0 ? "the connection was closed" : strerror(errno)) : NULL;
+}
+
+/* A node reads no further commands while its replies are unread, so a pipeline receives them while it waits to send. */
+static bool send_all(struct resp_client *c, uint64_t deadline_ms, slice_t bytes, bool is_pipeline)
 {
     size_t sent = 0;
     while (sent < bytes.len || channel_has_unsent(&c->wire)) {
         size_t piece = channel_has_unsent(&c->wire) ? 0 : bytes.len - sent < PIECE_BYTES ? bytes.len - sent : PIECE_BYTES;
         ssize_t n = channel_send(&c->wire, slice_of(bytes.ptr + sent, piece));
         sent += n > 0 ? (size_t)n : 0;
-        if ((n < 0 && errno != EAGAIN && errno != EINTR) || ((n < 0 || channel_has_unsent(&c->wire)) && await_node(c, POLLOUT, deadline_ms, 0) != CALL_OK)) {
+        if (n < 0 && errno != EAGAIN && errno != EINTR) {
+            return false;
+        }
+        if ((n < 0 || channel_has_unsent(&c->wire)) &&
+            (await_node(c, is_pipeline ? POLLOUT | POLLIN : POLLOUT, deadline_ms, 0) != CALL_OK || (is_pipeline && receive(c) != NULL))) {
             return false;
         }
     }
@@ -195,14 +211,14 @@ static bool send_command(struct resp_client *c, uint64_t deadline_ms, const slic
     for (uint32_t i = 0; i < argc && ok; i++) {
         buf_printf(&out, "$%zu\r\n", argv[i].len);
         if (out.len + argv[i].len > PIECE_BYTES) {
-            ok = send_all(c, deadline_ms, buf_slice(&out)) && send_all(c, deadline_ms, argv[i]);
+            ok = send_all(c, deadline_ms, buf_slice(&out), false) && send_all(c, deadline_ms, argv[i], false);
             buf_clear(&out);
         } else {
             buf_append_slice(&out, argv[i]);
         }
         buf_append_str(&out, "\r\n");
     }
-    ok = ok && send_all(c, deadline_ms, buf_slice(&out));
+    ok = ok && send_all(c, deadline_ms, buf_slice(&out), false);
     buf_fini(&out);
     return ok;
 }
@@ -215,13 +231,9 @@ static enum call_status read_more(struct resp_client *c, uint64_t deadline_ms)
         fail(c, "no answer in time");
         return s;
     }
-    if (!try_reserve(&c->in, CHANNEL_RECV_BYTES_MAX)) {
-        fail(c, "there is not enough memory for the reply");
-        return CALL_UNREACHABLE;
-    }
-    ssize_t n = channel_recv(&c->wire, &c->in);
-    if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-        fail(c, channel_failure(&c->wire, n == 0 ? "the connection was closed" : strerror(errno)));
+    const char *failure = receive(c);
+    if (failure != NULL) {
+        fail(c, failure);
         return CALL_UNREACHABLE;
     }
     return CALL_OK;
@@ -420,7 +432,7 @@ bool resp_worth_retrying(slice_t reply)
 {
     static const char *const words[] = {"LOADING", "UNCERTAIN", "NOQUORUM", "NOREPLICAS", "BUSY", "SEALED"};
     slice_t word = resp_error_word(reply);
-    for (uint32_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+    for (uint32_t i = 0; word.len > 0 && i < sizeof words / sizeof words[0]; i++) {
         if (slice_ieq(word, words[i])) {
             return true;
         }
@@ -524,6 +536,21 @@ enum call_status resp_call_waiting(struct resp_client *c, uint64_t each_ms, cons
     return call(c, now_ms() + each_ms, each_ms, argv, argc, reply);
 }
 
+/* Reads the reply after the c->reply_len bytes that have been handled. Those are discarded only when no whole reply follows them, because
+ * discarding moves the rest of the buffer. */
+static enum call_status read_next_reply(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
+{
+    size_t at = c->reply_len, n = at > 0 ? reply_scan_size(&(struct reply_scan){0}, slice_of(c->in.ptr + at, c->in.len - at)) : 0;
+    if (n > 0 && n != SIZE_MAX && c->in.ptr[at] != '>') {
+        *reply = slice_of(c->in.ptr + at, n);
+        c->reply_len += n;
+        return CALL_OK;
+    }
+    buf_consume(&c->in, at);
+    c->reply_len = 0;
+    return read_reply(c, deadline_ms, reply);
+}
+
 static enum call_status pipeline_once(struct resp_client *c, uint64_t deadline_ms, slice_t commands, uint32_t n,
                                       void (*fn)(void *arg, uint32_t i, slice_t reply), void *arg, slice_t *refusal)
 {
@@ -534,22 +561,22 @@ static enum call_status pipeline_once(struct resp_client *c, uint64_t deadline_m
     }
     buf_consume(&c->in, c->reply_len);
     c->reply_len = 0;
-    if (!send_all(c, deadline_ms, commands)) {
+    if (!send_all(c, deadline_ms, commands, true)) {
         fail(c, "the connection was closed");
         return CALL_UNREACHABLE;
     }
     bool cut_off = false;
     for (uint32_t i = 0; i < n; i++) {
         slice_t reply;
-        s = read_reply(c, deadline_ms, &reply);
+        s = read_next_reply(c, deadline_ms, &reply);
         if (s != CALL_OK) {
             return s;
         }
         cut_off = cut_off || should_ask_another(c, reply);
         fn(arg, i, reply);
-        buf_consume(&c->in, c->reply_len);
-        c->reply_len = 0;
     }
+    buf_consume(&c->in, c->reply_len);
+    c->reply_len = 0;
     if (cut_off) {
         resp_client_leave(c);
     }

@@ -162,6 +162,43 @@ static void error_words(void **state)
     assert_int_equal(resp_error_word(SLICE_NONE).len, 0);
 }
 
+static enum fake_verdict echo_after_a_push(void *arg, uint32_t argc, const slice_t *argv, struct buf *out)
+{
+    (void)arg, (void)argc;
+    resp_push(out, 1);
+    resp_bulk_str(out, "noise");
+    resp_bulk(out, argv[1]);
+    return FAKE_REPLY;
+}
+
+static void count_reply(void *arg, uint32_t i, slice_t reply)
+{
+    assert_int_equal(i, (*(uint32_t *)arg)++);
+    assert_int_equal(reply.ptr[0], '$');
+}
+
+/* The server reads nothing while it sends, and both directions have far more bytes than the socket buffers hold. */
+static void a_long_pipeline_reads_while_it_sends(void **state)
+{
+    (void)state;
+    enum { COMMANDS = 1000 };
+    static uint8_t value[32 * 1024];
+    struct fake_server *s = fake_server_start(echo_after_a_push, NULL);
+    struct resp_client c;
+    struct buf commands = {0};
+    slice_t refusal;
+    uint32_t replies = 0;
+    client_of(&c, fake_server_port(s), 0);
+    for (uint32_t i = 0; i < COMMANDS; i++) {
+        resp_command(&commands, (slice_t[]){SLICE_LIT("ECHO"), slice_of(value, sizeof value)}, 2);
+    }
+    assert_int_equal(resp_pipeline(&c, now_ms() + FOREVER_MS, buf_slice(&commands), COMMANDS, count_reply, &replies, &refusal), CALL_OK);
+    assert_int_equal(replies, COMMANDS);
+    buf_fini(&commands);
+    resp_client_fini(&c);
+    fake_server_stop(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -172,6 +209,7 @@ int main(void)
         cmocka_unit_test(what_is_no_resp_is_refused),
         cmocka_unit_test(loading_is_tried_again),
         cmocka_unit_test(error_words),
+        cmocka_unit_test(a_long_pipeline_reads_while_it_sends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
