@@ -52,8 +52,9 @@ static int claim(struct consumer *k, uint64_t block_ms, uint64_t until_ms, uint3
     slice_t reply;
     uint64_t left = c->opt.count == CLI_UNSET ? CLAIM_COUNT : c->opt.count - k->received;
     struct words w = WORDS("QUEUE.CONSUME", c->argv[0], "GROUP", c->opt.group, "CONSUMER", k->name);
-    /* A shared consumer takes one message at a time, so that no message waits behind its output while another consumer is idle. */
-    uint64_t most = c->opt.shared ? 1 : k->batch_limit;
+    /* A shared consumer takes one message at a time, so that no message waits for a slow reader while another consumer is idle.
+     * A file has no such reader. */
+    uint64_t most = c->opt.shared && !k->writes_file ? 1 : k->batch_limit;
     words_add(&w, "COUNT");
     words_number(&w, left < most ? left : most);
     if (c->opt.shared) {

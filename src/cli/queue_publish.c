@@ -4,7 +4,7 @@
  * What has arrived by now is one batch, sent in one piece: a slow pipe is published line by line, a file in batches of BATCH_LINES. Every
  * message has an id (--id-prefix and the number of its line, or the batch's own and its place there), so that a batch whose answers were lost is sent again to the next
  * node and nothing is in the topic twice. Within a batch a refused line is tried again after the others.
- * I1: a line is done when its answer was read; nothing is read beyond a line that was refused for good. */
+ * I1: a line is done when its answer was read; no further batch is sent after a line that was refused for good. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
@@ -18,6 +18,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -245,50 +246,53 @@ static void publish_batch(struct publisher *p)
     }
 }
 
-/* Publishes all whole lines of the input; at its end the last one too, though no newline ends it. */
+/* Publishes one batch of the whole lines that have been read. At the end of the input, the last line needs no newline. */
 static void publish_lines(struct publisher *p, bool end)
 {
     size_t at = 0;
-    while (p->code == CLI_OK && at < p->in.len) {
-        size_t from = at;
-        p->n = 0;
-        while (p->n < BATCH_LINES && at < p->in.len && at - from < BATCH_BYTES) {
-            const uint8_t *line = p->in.ptr + at, *newline = memchr(line, '\n', p->in.len - at);
-            if (newline == NULL && !end) {
-                break;
-            }
-            size_t len = newline != NULL ? (size_t)(newline - line) : p->in.len - at;
-            if (newline == NULL && p->number == 0 && memchr(line, '\r', len) != NULL) {
-                fputs("synaxis: queue publish: no line ends in a newline, only in carriage returns: all of it is one message\n", p->c->err);
-            }
-            bool windows = newline != NULL && len > 0 && line[len - 1] == '\r';
-            p->lines[p->n++] = (struct line){.text = slice_of(line, len - windows), .number = ++p->number};
-            at += len + (newline != NULL);
-            size_t spaces = 0;
-            while (spaces < len && (line[spaces] == ' ' || line[spaces] == '\t' || line[spaces] == '\r')) {
-                spaces++;
-            }
-            p->n -= p->key_sep.len > 0 && spaces == len && memmem(line, len, p->key_sep.ptr, p->key_sep.len) == NULL; /* A blank line is skipped. */
-        }
-        if (at == from) {
+    p->n = 0;
+    while (p->n < BATCH_LINES && at < p->in.len && at < BATCH_BYTES) {
+        const uint8_t *line = p->in.ptr + at, *newline = memchr(line, '\n', p->in.len - at);
+        if (newline == NULL && !end) {
             break;
         }
-        p->bytes_done += at - from;
-        if (p->n > 0) {
-            publish_batch(p);
+        size_t len = newline != NULL ? (size_t)(newline - line) : p->in.len - at;
+        if (newline == NULL && p->number == 0 && memchr(line, '\r', len) != NULL) {
+            fputs("synaxis: queue publish: no line ends in a newline, only in carriage returns: all of it is one message\n", p->c->err);
         }
+        bool windows = newline != NULL && len > 0 && line[len - 1] == '\r';
+        p->lines[p->n++] = (struct line){.text = slice_of(line, len - windows), .number = ++p->number};
+        at += len + (newline != NULL);
+        size_t spaces = 0;
+        while (spaces < len && (line[spaces] == ' ' || line[spaces] == '\t' || line[spaces] == '\r')) {
+            spaces++;
+        }
+        p->n -= p->key_sep.len > 0 && spaces == len && memmem(line, len, p->key_sep.ptr, p->key_sep.len) == NULL; /* A blank line is skipped. */
+    }
+    p->bytes_done += at;
+    if (p->n > 0) {
+        publish_batch(p);
     }
     buf_consume(&p->in, at);
+}
+
+/* Returns true if there is no whole line yet, or if the batch has room for input that can be read without waiting. */
+static bool should_read(const struct publisher *p, int fd)
+{
+    return p->in.len == 0 || memchr(p->in.ptr, '\n', p->in.len) == NULL ||
+           (p->in.len < BATCH_BYTES && poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 0) > 0);
 }
 
 static void publish_stream(struct publisher *p, int fd)
 {
     static uint8_t piece[READ_BYTES];
-    ssize_t n = 1;
-    while (p->code == CLI_OK && n > 0) {
-        n = read(fd, piece, sizeof piece);
+    for (bool end = false; p->code == CLI_OK && (!end || p->in.len > 0);) {
+        if (end || !should_read(p, fd)) {
+            publish_lines(p, end);
+            continue;
+        }
+        ssize_t n = read(fd, piece, sizeof piece);
         if (n < 0 && errno == EINTR) {
-            n = 1;
             continue;
         }
         if (n < 0 || p->in.len > LINE_BYTES_MAX) {
@@ -296,8 +300,12 @@ static void publish_stream(struct publisher *p, int fd)
             p->code = CLI_FAILED;
             return;
         }
-        text_read(&p->text, slice_of(piece, (size_t)n), n == 0, &p->in);
-        publish_lines(p, n == 0);
+        if (n >= READ_BYTES / 2) {
+            /* A larger pipe lets a fast writer produce the next batch during a round trip. Any other input refuses this. */
+            fcntl(fd, F_SETPIPE_SZ, BATCH_BYTES);
+        }
+        end = n == 0;
+        text_read(&p->text, slice_of(piece, (size_t)n), end, &p->in);
     }
 }
 
