@@ -9,6 +9,7 @@ int cmd_export(struct cli *c)
     struct import *im = import_new(c);
     bool is_url = strstr(c->argv[0], "://") != NULL;
     im->report.exports = true;
+    im->source.reads_in_transactions = true;
     im->report.exports_to_server = is_url;
     int code = import_connect_reversed(im, is_url);
     if (code == CLI_OK) {

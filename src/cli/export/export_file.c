@@ -289,8 +289,9 @@ static void handle_page(void *arg, struct import_key **keys, uint32_t n)
 static void run_pass(struct file_export *e, const char *activity)
 {
     struct import *im = e->im;
+    uint32_t empty = import_empty_databases(im, ARGS(WORD("DBSIZE")), "+OK\r\n:0\r\n");
     for (uint32_t database = 0; database < DATABASES; database++) {
-        if (import_select_source(im, database)) {
+        if (!(empty >> database & 1) && import_select_source(im, database)) {
             import_pass_begin(&im->report, activity, 0);
             import_scan(&im->source, &im->report.cli->opt.match, handle_page, e);
             import_pass_end(&im->report);

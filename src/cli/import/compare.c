@@ -103,8 +103,7 @@ static void queue_field_check(struct side *side, struct summary *summary, slice_
     import_queue(side->other, check_field_value, check, ARGS(WORD("HGET"), key, field->name));
     import_queue(side->other, check_field_ttl, check, ARGS(WORD("HPTTL"), key, WORD("FIELDS"), WORD("1"), field->name));
     side->check_bytes += field->value.len;
-    if (side->n_checks == sizeof side->checks / sizeof *side->checks ||
-        side->other->commands.len >= IMPORT_READ_PIPELINE_BYTES) {
+    if (side->n_checks == sizeof side->checks / sizeof *side->checks) {
         run_field_checks(side);
     }
 }

@@ -151,6 +151,9 @@ bool import_writes_to(const struct import *im, uint32_t to);
 bool import_selects(const struct import *im, uint64_t from, slice_t name);
 /* Returns true if the command line selects a database of the source server, and makes the next commands run in it. */
 bool import_select_source(struct import *im, uint32_t database);
+/* Runs SELECT and a command for all databases of the source server in one round trip, unless only one is imported.
+ * Returns a bit for each database whose two replies are exactly `empty_replies`, so that it need not be read. */
+uint32_t import_empty_databases(struct import *im, const slice_t *argv, uint32_t argc, const char *empty_replies);
 /* Returns true if the target can have a key of this name in a database, and otherwise writes the reason. */
 bool import_accepts_name(uint64_t to, slice_t name, char reason[IMPORT_REASON_BYTES]);
 bool import_is_staging_key(slice_t name);

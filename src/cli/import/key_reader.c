@@ -17,6 +17,8 @@ enum {
     /* These sizes are assumed where the server does not report one. */
     GUESSED_ELEMENT_BYTES = 16 * 1024,
     PENDING_ENTRY_BYTES = 200,
+    /* A string is short if it has fewer bytes than this, but is not empty. */
+    SHORT_BYTES = 1024,
 };
 
 /* The command that a reader sends next. The TTL comes last, so that it is fresh and shows that the key still exists. */
@@ -550,10 +552,10 @@ static void hand_over(struct key_reader *r, uint32_t index, record_consumer cons
 }
 
 /* Queues the next command of as many readers as fit into one pipeline. Returns the expected size of the replies. */
-static uint64_t queue_round(struct import_server *s, struct key_reader *readers, uint32_t n)
+static uint64_t queue_round(struct key_reader *readers, uint32_t n)
 {
     uint64_t total = 0;
-    for (uint32_t i = 0; i < n && s->commands.len < IMPORT_READ_PIPELINE_BYTES; i++) {
+    for (uint32_t i = 0; i < n; i++) {
         uint64_t bytes = expected_bytes(&readers[i]);
         if (readers[i].status == READ_RUNNING && (bytes == 0 || total < ROUND_BYTES)) {
             request_next(&readers[i]);
@@ -563,6 +565,50 @@ static uint64_t queue_round(struct import_server *s, struct key_reader *readers,
     return total < 2 * ROUND_BYTES ? total : 2 * ROUND_BYTES;
 }
 
+/* Takes a short string, and then its TTL. After any other reply, the key may be missing, longer or of another type. */
+static void take_short_string(void *owner, slice_t reply)
+{
+    struct key_reader *r = owner;
+    struct resp_value v = resp_first_value(reply);
+    if (v.type == RT_BULK && v.str.len > 0 && v.str.len < SHORT_BYTES) {
+        r->type = VALUE_STRING;
+        r->length = v.str.len;
+        r->step = STEP_PAGE;
+        handle_reply(r, reply);
+    } else if (v.type == RT_INT && r->step == STEP_TTL) {
+        handle_reply(r, reply);
+    }
+}
+
+/* Passes the results of EXEC to the handlers between MULTI and EXEC, which have ignored the reply QUEUED. */
+static void take_transaction(void *owner, slice_t reply)
+{
+    struct import_server *s = owner;
+    struct reader in = reader_of(reply);
+    bool executed = next_of_type(&in, RT_ARRAY).count == s->n_requests - 2;
+    for (uint32_t i = 1; executed && i < s->n_requests - 1; i++) {
+        s->requests[i].handler(s->requests[i].owner, next_whole_value(&in));
+    }
+    s->reads_in_transactions = executed || resp_worth_retrying(reply);
+}
+
+/* Reads the short strings in one round trip, and leaves the other readers at their first step. */
+static void read_short_strings(struct import_server *s, struct key_reader *readers, uint32_t n)
+{
+    if (s->reads_in_transactions) {
+        import_queue(s, import_ignore_reply, NULL, ARGS(WORD("MULTI")));
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        struct key_reader *r = &readers[i];
+        import_queue(s, take_short_string, r, ARGS(WORD("GETRANGE"), r->key, WORD("0"), NUMBER(SHORT_BYTES - 1)));
+        import_queue(s, take_short_string, r, ARGS(WORD("PTTL"), r->key));
+    }
+    if (s->reads_in_transactions) {
+        import_queue(s, take_transaction, s, ARGS(WORD("EXEC")));
+    }
+    import_send(s, (uint64_t)n * SHORT_BYTES);
+}
+
 void import_read_keys(struct import_server *s, struct key_reader *readers, uint32_t n, record_consumer consume,
                       void *arg)
 {
@@ -570,15 +616,22 @@ void import_read_keys(struct import_server *s, struct key_reader *readers, uint3
         readers[i].server = s;
         readers[i].status = s->lacks_database ? READ_DONE : READ_RUNNING;
     }
+    if (n > 0 && s->has_short_strings && !s->lacks_database && !readers[0].skip_value) {
+        read_short_strings(s, readers, n);
+    }
     for (bool running = n > 0; running && !import_stopped(s->report);) {
-        import_send(s, queue_round(s, readers, n));
+        import_send(s, queue_round(readers, n));
         running = false;
         for (uint32_t i = 0; i < n && !import_stopped(s->report); i++) {
             hand_over(&readers[i], i, consume, arg);
             running = running || readers[i].status == READ_RUNNING;
         }
     }
+    uint32_t short_strings = 0;
     for (uint32_t i = 0; i < n; i++) {
-        release(&readers[i]);
+        struct key_reader *r = &readers[i];
+        short_strings += r->type == VALUE_STRING && r->length > 0 && r->length < SHORT_BYTES;
+        release(r);
     }
+    s->has_short_strings = short_strings > n / 2;
 }

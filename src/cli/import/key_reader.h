@@ -1,5 +1,5 @@
-/* Reads keys of any type from the source or the target, a page at a time. Each key has a small state machine with one
- * command in flight, and the commands of many keys share a pipeline. */
+/* Reads keys of any type from the source or the target, a page at a time. Each key has a small state machine, and
+ * the commands of many keys share a pipeline. Where short strings prevail, they are read first, in one round trip. */
 #ifndef SYN_CLI_IMPORT_KEY_READER_H
 #define SYN_CLI_IMPORT_KEY_READER_H
 
@@ -46,7 +46,7 @@ enum read_status {
     READ_FAILED,
 };
 
-/* The caller sets `key`, and perhaps `skip_value`, in a zeroed struct. */
+/* The caller sets `key`, and perhaps `skip_value` for all readers, in a zeroed struct. */
 struct key_reader {
     slice_t key;
     bool skip_value; /* read only the type and the TTL */

@@ -11,7 +11,7 @@
 
 #include <inttypes.h>
 
-enum { SCAN_COUNT = 500 };
+enum { SCAN_COUNT = 2500 };
 
 /* --- Names */
 
@@ -67,6 +67,28 @@ bool import_select_source(struct import *im, uint32_t database)
     import_select(&im->source, database);
     im->report.database = database;
     return true;
+}
+
+static void append_reply(void *owner, slice_t reply)
+{
+    buf_append_slice(owner, reply);
+}
+
+uint32_t import_empty_databases(struct import *im, const slice_t *argv, uint32_t argc, const char *empty_replies)
+{
+    struct buf replies[DATABASES] = {0};
+    uint32_t empty = 0;
+    for (uint32_t i = 0; i < DATABASES && im->source_database == ALL_DATABASES; i++) {
+        import_queue(&im->source, append_reply, &replies[i], ARGS(WORD("SELECT"), NUMBER(i)));
+        import_queue(&im->source, append_reply, &replies[i], argv, argc);
+    }
+    import_send(&im->source, 0);
+    resp_client_close(&im->source.client); /* The next connection is in the database of import_select() again. */
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        empty |= (uint32_t)slice_eq(buf_slice(&replies[i]), slice_str(empty_replies)) << i;
+        buf_fini(&replies[i]);
+    }
+    return empty;
 }
 
 bool import_is_staging_key(slice_t name)

@@ -44,13 +44,14 @@ static bool report_topics(struct import *im, struct buf *reply)
     return answered && report_rows(im, &in, "topic", "it is a topic, which only a backup can copy");
 }
 
-static void report_left_out(struct import *im, const char *what, bool (*report)(struct import *, struct buf *))
+static void report_left_out(struct import *im, const char *what, uint32_t empty,
+                            bool (*report)(struct import *, struct buf *))
 {
     struct buf reply = {0};
     char reason[IMPORT_REASON_BYTES];
     bool listed = true;
     for (uint32_t database = 0; listed && database < DATABASES; database++) {
-        listed = !import_select_source(im, database) || report(im, &reply);
+        listed = (empty >> database & 1) || !import_select_source(im, database) || report(im, &reply);
     }
     if (!listed && !import_stopped(&im->report) && !slice_ieq(resp_error_word(buf_slice(&reply)), "NOSERVICE")) {
         import_report_left_out(&im->report, NULL, "%s are not copied, and could not be listed: %s", what,
@@ -67,8 +68,10 @@ void import_report_unreadable_data(struct import *im)
                                SHOWN(libraries));
     }
     if (import_source_is_synaxis(im)) {
-        report_left_out(im, "locks", report_locks);
-        report_left_out(im, "topics", report_topics);
+        uint32_t empty = import_empty_databases(im, ARGS(WORD("LOCK.LIST")), "+OK\r\n*2\r\n$1\r\n0\r\n*0\r\n");
+        report_left_out(im, "locks", empty, report_locks);
+        empty = import_empty_databases(im, ARGS(WORD("QUEUE.LIST"), WORD("NOSTREAMS")), "+OK\r\n*0\r\n");
+        report_left_out(im, "topics", empty, report_topics);
     }
     import_check_left_out(&im->report);
 }

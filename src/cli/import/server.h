@@ -29,11 +29,11 @@ struct import_server {
     /* What the server has turned out not to have. */
     bool lacks_field_expiry, lacks_memory_usage, lacks_database;
     bool has_xpending_all;
+    /* This is true if most of the keys that were read last were short strings. */
+    bool has_short_strings;
+    /* Synaxis makes no cached copies for the reads of a transaction. This becomes false if the server refuses one. */
+    bool reads_in_transactions;
 };
-
-/* A server reads no further commands while its replies are unread, and the client reads none until it has sent all
- * commands. Commands with large replies are therefore sent in pipelines that fit into the socket buffers. */
-enum { IMPORT_READ_PIPELINE_BYTES = 32 * 1024 };
 
 enum { IMPORT_WORD_BYTES = 48, IMPORT_REASON_BYTES = 320 };
 slice_t import_number(char text[IMPORT_WORD_BYTES], uint64_t number);
