@@ -168,7 +168,7 @@ static const struct command ROWS[] = {
     {"ECHO", 2, CMD_TXN_OK | CMD_FAST | CMD_MANY_BYTES, handle_echo, "connection", "Returns the message.", "message", "0.1.0", FEATURE_ENGINE, NO_NAMES, echo_command, TRAIT_SCRIPTS_ONLY},
     {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Selects the protocol version, and optionally authenticates and names the connection. With ROUTES, it returns the Raft groups of the database and those that this node leads.",
      "[protover [AUTH username password] [SETNAME clientname] [ROUTES]]", "0.1.0", FEATURE_ENGINE, NO_NAMES},
-    {"AUTH", -2, CMD_FAST | CMD_NO_AUTH, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", FEATURE_ENGINE, NO_NAMES},
+    {"AUTH", -2, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"QUIT", -1, CMD_FAST | CMD_NO_AUTH | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_quit, "connection", "Closes the connection.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"RESET", 1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_reset, "connection", "Resets the connection to its initial state.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };

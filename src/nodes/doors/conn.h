@@ -126,7 +126,8 @@ struct conn_pipeline {
     uint8_t lane;
     /* If true, the next command is checked again after each reply. Normally a paused command waits for all replies. */
     bool recheck;
-    bool has_write; /* One of these commands may write. */
+    bool has_write;  /* One of these commands may write. */
+    bool has_paused; /* The next command has had to wait. */
     /* While this is not 0, lock and queue commands join the engine's. It counts down with each one, and is set again
      * whenever the connection mixes kinds of commands. */
     uint16_t joins_left;

@@ -1,5 +1,8 @@
 """Commands on keys, locks and topics that one connection pipelines share their commits."""
 import random
+import signal
+import socket
+import struct
 
 from harness import CALM, Cluster, acquire, expect_error, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
@@ -90,13 +93,18 @@ def test_reads_alone_write_no_entry():
         wait_for('reads without an entry', writes_nothing)
 
 
+def replace_topic(client, other, topic):
+    """Leaves the node of `client` with the ID of a topic that has been deleted."""
+    retry(other.cmd, 'QUEUE.CREATE', topic, 'PARTITIONS', 1)
+    retry(client.cmd, 'QUEUE.PUBLISH', topic, 'old')
+    retry(other.cmd, 'QUEUE.DELETE', topic)
+
+
 def test_a_replaced_topic_does_not_change_the_order_or_the_replies():
     with Cluster(3) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[1].client(timeout=60) as other:
         wait_raised(cluster)
         for first in [('QUEUE.PUBLISH', 'mail', 'a')], [('MULTI',), ('QUEUE.PUBLISH', 'mail', 'a'), ('GET', 'none'), ('EXEC',)]:
-            retry(other.cmd, 'QUEUE.CREATE', 'mail', 'PARTITIONS', 1)
-            retry(client.cmd, 'QUEUE.PUBLISH', 'mail', 'old')
-            retry(other.cmd, 'QUEUE.DELETE', 'mail')
+            replace_topic(client, other, 'mail')
             replies = pipeline(client, [('INCR', 'count'), *first, ('QUEUE.PUBLISH', 'mail', 'b'), ('SELECT', 1), ('SET', 'key', 1)])
             a, b = replies[-4], replies[-3]
             assert len(first) == 1 or a[1:] == [None], replies
@@ -116,3 +124,55 @@ def test_a_retry_takes_over_its_wait_in_a_mixed_pipeline():
         expect_error('UNBLOCKED', waiter.cmd_reply)
         assert waiter.cmd('GET', 'count') == '1' and waiter.cmd('LOCK.RELEASE', 'lock', held['lock_id']) == 1
         assert as_map(client.cmd_reply())['token'] > held['token'] and client.cmd_reply() == 2
+
+
+@traits(tier='extended')
+def test_a_retried_transaction_keeps_its_user():
+    with Cluster(3, CALM) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[1].client(timeout=60) as other:
+        wait_raised(cluster)
+        client.cmd('ACL', 'SETUSER', 'low', 'on', 'nopass', '~mail', '+@all')
+        replace_topic(client, other, 'mail')
+        replies = pipeline(client, [('MULTI',), ('SET', 'key', 1), ('QUEUE.PUBLISH', 'mail', 'a'), ('EXEC',), ('AUTH', 'low', '')])
+        assert replies[3][0] == 'OK' and replies[4] == 'OK', replies
+
+
+@traits(tier='extended')
+def test_a_lost_connection_skips_no_command():
+    with Cluster(3, CALM) as cluster:
+        wait_raised(cluster)
+        leader = cluster.leader()
+        entry = cluster.followers()[0]
+        with entry.client(timeout=60) as client, entry.client(timeout=60) as watcher, leader.client(timeout=60) as other:
+            replace_topic(client, other, 'mail')
+            client.cmd('CLIENT', 'SETNAME', 'lost')
+            leader.freeze()
+            commands = ('PING',), ('MULTI',), ('SET', 'first', 1), ('QUEUE.PUBLISH', 'mail', 'a'), ('EXEC',), ('SET', 'second', 1)
+            client.send(b''.join(encode(*command) for command in commands))
+            assert client.cmd_reply() == 'PONG'
+            client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))  # Close with a reset.
+            client.sock.close()
+            wait_for('the end of the connection', lambda: 'name=lost' not in watcher.cmd('CLIENT', 'LIST'))
+            leader.signal(signal.SIGCONT)
+            for _ in range(3):  # These commits follow any retry of the lost commands.
+                retry(watcher.cmd, 'INCR', 'count')
+            assert retry(watcher.cmd, 'MGET', 'first', 'second') != [None, '1']
+
+
+@traits(tier='extended')
+def test_renewals_do_not_wait_for_the_writes_of_others():
+    with Cluster(3, {**CALM, 'CACHE_LEASE': '60000'}) as cluster:
+        wait_raised(cluster)
+        cluster.settle_leaders()
+        leader, reader = cluster.leader(), cluster.followers()[0]
+        with leader.client(timeout=60) as client, leader.client(timeout=60) as writer, reader.client(timeout=60) as cached:
+            renewals = [('LOCK.RENEW', name, acquire(client, name, 'TTL', HOUR_MS)['lock_id']) for name in 'ab']
+            pipeline(client, [renewals[0], ('HGET', 'hash', 'field')])
+            writer.cmd('SET', 'key', 1)
+            cached.cmd('GET', 'key')
+            reader.freeze()
+            before = entries(leader)
+            writer.send(encode('SET', 'key', 2))
+            wait_for('the entry of the write', lambda: entries(leader) > before)
+            replies = pipeline(client, renewals)
+            reader.signal(signal.SIGCONT)
+            assert not any(isinstance(reply, RespError) for reply in replies), replies

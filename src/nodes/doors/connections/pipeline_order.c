@@ -162,13 +162,16 @@ static bool is_small(const struct call *c)
 }
 
 /* Returns true if a lock or queue command should travel with the engine's commands. Its own service is cheaper for a
- * connection that sends only one kind, and answers a query without a log entry. */
+ * connection that sends only one kind, and answers a query without a log entry. It also does not wait for other
+ * clients' writes of keys, so earlier mixtures do not count for a command whose lock or message could expire meanwhile.
+ */
 static bool should_join(struct call *c)
 {
     const struct conn_pipeline *o = &c->conn->order;
     bool is_busy = o->end > c->conn->first_slot;
     bool is_mixed = o->joins_left > 0 || (is_busy && o->last_kind != c->cmd->names[0].kind);
-    return is_mixed && (is_busy ? o->lane == LANE_ENGINE && !pipeline_is_blocked(c->conn) : c->more_input) &&
+    bool may_lead = c->more_input && (o->has_paused || !(c->cmd->flags & CMD_SKIPS_BLOCKED));
+    return is_mixed && (is_busy ? o->lane == LANE_ENGINE && !pipeline_is_blocked(c->conn) : may_lead) &&
            (c->cmd->flags & CMD_WRITE || (is_busy && o->has_write)) && is_small(c) && call_may_join(c) &&
            services_transaction_format()->accepts_joined(c);
 }
@@ -179,6 +182,7 @@ bool pipeline_may_begin(struct call *c)
     c->is_joined = c->cmd->may_join != NULL && should_join(c);
     if (c->again) {
         o->joins_left = JOINED_RUN_MAX;
+        o->has_paused = true;
         return false;
     }
     enum lane lane = lane_of(c);
@@ -202,6 +206,7 @@ bool pipeline_may_begin(struct call *c)
     bool ends_run = o->lane == LANE_ENGINE && o->joins_left == 0;
     bool could_join = (lane == LANE_ENGINE || c->cmd->may_join != NULL) && !pipeline_is_blocked(c->conn);
     o->joins_left = could_join && !ends_run ? JOINED_RUN_MAX : 0;
+    o->has_paused = true;
     o->recheck = (lane == o->lane || c->cmd->flags & CMD_SKIPS_BLOCKED) && pipeline_is_blocked(c->conn);
     return call_alone(c);
 }
@@ -246,6 +251,7 @@ void pipeline_begun(const struct call *c)
     struct conn_pipeline *o = &conn->order;
     /* EXEC has left MULTI by now. Unless it runs alone, it has joined the engine's commands. */
     enum lane lane = c->cmd->flags & CMD_NOT_QUEUED && !conn->alone ? LANE_ENGINE : lane_of(c);
+    o->has_paused = false;
     if (conn->kind != DOOR_RESP || c->slot < conn->first_slot || lane == LANE_NONE) {
         return;
     }

@@ -111,12 +111,43 @@ static bool may_pass_alone(struct node *n, const struct open_batch *b, const str
            error_find(error.bytes, &word) && word == ERROR_FULL && (u->route.frees || unit_may_fit_full_disk(n, &unit));
 }
 
-/* Handles a unit whose request has failed. */
-static void fail_unit(struct node *n, const struct open_batch *b, struct pending_unit *u, struct reply error)
+/* Gives a unit its error. */
+static void report_failure(struct node *n, const struct pending_unit *u, struct reply error)
 {
     struct buf no_leader = {0};
     struct unit unit = unit_of(u);
     bool uncertain = error.kind == REPLY_UNCERTAIN;
+    if (uncertain && (u->route.reads_only || (u->route.request != NULL && u->route.request->kind == REQUEST_READ))) {
+        route_no_leader(n, &no_leader);
+        error = (struct reply){REPLY_REFUSED, buf_slice(&no_leader)};
+    }
+    if (unit.flags & UNIT_LINE && uncertain) {
+        line_write_notify(n, &unit, 0);
+    }
+    send_error(n, u, error);
+    if (unit.flags & UNIT_LINE) {
+        line_write_failed(n, u->route.group, &unit, uncertain);
+    }
+    buf_fini(&no_leader);
+}
+
+void client_queue_fail_waiting(struct client_queue *q)
+{
+    q->order.in_flight++; /* This keeps the callbacks from freeing the queue. */
+    while (!list_empty(&q->order.waiting)) {
+        struct pending_unit *u = first_unit(&q->order.waiting);
+        list_remove(&u->item.link);
+        change_work(q, -(int64_t)unit_work(u));
+        report_failure(q->n, u, reply_from_resp(SLICE_LIT("-ERR the connection has closed: nothing was done\r\n")));
+        pending_unit_free(u);
+    }
+    q->order.in_flight--;
+}
+
+/* Handles a unit whose request has failed. */
+static void fail_unit(struct node *n, const struct open_batch *b, struct pending_unit *u, struct reply error)
+{
+    struct unit unit = unit_of(u);
     bool for_others = refused_for_others(b, u, error);
     u->queue->order.is_open = false; /* This batch no longer stands for those before it, which may still be resent. */
     if (for_others || may_pass_alone(n, b, u, error)) {
@@ -128,18 +159,7 @@ static void fail_unit(struct node *n, const struct open_batch *b, struct pending
         return_unit(u);
         return;
     }
-    if (uncertain && u->route.reads_only) {
-        route_no_leader(n, &no_leader);
-        error = (struct reply){REPLY_REFUSED, buf_slice(&no_leader)};
-    }
-    if (unit.flags & UNIT_LINE && uncertain) {
-        line_write_notify(n, &unit, 0);
-    }
-    send_error(n, u, error);
-    if (unit.flags & UNIT_LINE) {
-        line_write_failed(n, b->group, &unit, uncertain);
-    }
-    buf_fini(&no_leader);
+    report_failure(n, u, error);
     finish_unit(u);
 }
 

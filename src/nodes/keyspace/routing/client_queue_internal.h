@@ -170,9 +170,12 @@ void unit_upload_add(struct node *n, struct open_batch *b);
 /* Handles the reply to a batch, and frees the batch. `resent` says whether its request was sent more than once. */
 void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent);
 
+/* Drops the unsent units of a client that has gone, because they must not take effect without an earlier command. */
+void client_queue_fail_waiting(struct client_queue *q);
+
 /* Call it when a queue has nothing in flight. Returns true if its first unit had been handed back. That command then
  * counts as in flight until it is answered, which may be before this returns. If the client has gone, the function
- * drops such units instead, and those that may block. */
+ * drops it and the units behind it instead. It then also drops units that may block. */
 bool hand_back_begin(struct client_queue *q);
 
 /* Lets the queue continue after the command has been answered, or its client has gone. This may free the queue. */

@@ -72,9 +72,7 @@ static void hand_back_result(struct client_queue *q, struct conn *conn)
     struct buf result = q->handed_back_result;
     q->handed_back_result = (struct buf){0};
     drop_unit(first_unit(&q->order.waiting));
-    if (conn != NULL) {
-        hold_queue(q, conn, slot_of_route(&route));
-    }
+    hold_queue(q, conn, slot_of_route(&route));
     if (route.request != NULL) {
         request_finish_detached(n, route.request, reply_result(buf_slice(&result)));
     } else {
@@ -86,38 +84,40 @@ static void hand_back_result(struct client_queue *q, struct conn *conn)
 
 bool hand_back_begin(struct client_queue *q)
 {
-    while (!list_empty(&q->order.waiting)) {
-        struct pending_unit *u = first_unit(&q->order.waiting);
-        if (!u->handed_back && !(u->route.may_block && q->conn == 0)) {
-            return false;
-        }
-        struct conn *conn = conn_find(q->n, q->conn);
-        if (q->handed_back_unit != u->item.number) {
-            buf_clear(&q->handed_back_result);
-        }
-        if (u->route.may_lack_topic && q->handed_back_result.len == 0) {
-            u->handed_back = false; /* Another unit has replaced its result, so it is sent again. */
-            return false;
-        }
-        if (u->route.may_lack_topic) {
-            hand_back_result(q, conn);
-        } else if (conn == NULL) {
-            drop_unit(u); /* It would take entries that nobody receives. */
-        } else {
-            struct parked_call *p = park_command(q->n, conn, u);
-            drop_unit(u);
-            hold_queue(q, conn, p->slot);
-            parked_call_run(q->n, p);
-        }
-        if (conn != NULL) {
-            return true;
-        }
+    while (q->conn == 0 && !list_empty(&q->order.waiting) && first_unit(&q->order.waiting)->route.may_block) {
+        drop_unit(first_unit(&q->order.waiting)); /* It would take entries that nobody receives. */
     }
-    return false;
+    struct pending_unit *u = list_empty(&q->order.waiting) ? NULL : first_unit(&q->order.waiting);
+    if (u == NULL || !u->handed_back) {
+        return false;
+    }
+    struct conn *conn = conn_find(q->n, q->conn);
+    if (conn == NULL) {
+        client_queue_fail_waiting(q);
+        return false;
+    }
+    if (q->handed_back_unit != u->item.number) {
+        buf_clear(&q->handed_back_result);
+    }
+    if (!u->route.may_lack_topic) {
+        struct parked_call *p = park_command(q->n, conn, u);
+        drop_unit(u);
+        hold_queue(q, conn, p->slot);
+        parked_call_run(q->n, p);
+    } else if (q->handed_back_result.len > 0) {
+        hand_back_result(q, conn);
+    } else {
+        u->handed_back = false; /* Another unit has replaced its result, so it is sent again. */
+        return false;
+    }
+    return true;
 }
 
 void hand_back_end(struct client_queue *q)
 {
+    if (q->conn == 0) {
+        client_queue_fail_waiting(q);
+    }
     /* The next unit is sent again even if it was handed back too, so that no handler runs inside another's reply. */
     if (!list_empty(&q->order.waiting)) {
         first_unit(&q->order.waiting)->handed_back = false;
