@@ -22,10 +22,17 @@ Dialogue: TypeAlias = Callable[[Connection, OnStall], Awaitable[None]]
 RETRY_PAUSE = 0.05
 # A node that has received a large command may be too busy with it to answer a health check.
 PROCESSED_BYTES_PER_SECOND = 32 << 20
+# These commands on keys go to the current node. They neither block nor leave state on their connection.
+_UNROUTED_COMMANDS = frozenset(b"""
+    APPEND DECR DECRBY EXISTS EXPIRE EXPIREAT GETBIT GETDEL GETEX GETRANGE GETSET INCR INCRBY INCRBYFLOAT MSET PERSIST PEXPIRE
+    PEXPIREAT PSETEX PTTL SETBIT SETEX SETNX SETRANGE STRLEN TTL TYPE UNLINK HDEL HEXISTS HEXPIRE HGET HGETALL HINCRBY HINCRBYFLOAT
+    HKEYS HLEN HMGET HMSET HSET HSETNX HVALS LINDEX LLEN LMOVE LPOP LPUSH LRANGE LREM LSET LTRIM RPOP RPUSH SADD SCARD SISMEMBER
+    SMEMBERS SMISMEMBER SPOP SREM ZADD ZCARD ZCOUNT ZINCRBY ZPOPMAX ZPOPMIN ZRANGE ZRANGEBYSCORE ZRANK ZREM ZREMRANGEBYRANK
+    ZREMRANGEBYSCORE ZREVRANGE ZREVRANK ZSCORE GEOADD GEOSEARCH PFADD PFCOUNT XACK XADD XDEL XLEN XTRIM EVAL EVALSHA""".split())
 # Tasks share a connection for each of these commands, because the server runs their repetitions concurrently.
-_SHARED_COMMANDS = frozenset({b'GET', b'MGET', b'SET', b'DEL', b'DELEX', b'LOCK.ACQUIRE', b'LOCK.RELEASE', b'CACHE.LEASE',
-                              b'QUEUE.PUBLISH', b'QUEUE.PUBLISHBATCH', b'QUEUE.ACK', b'QUEUE.NACK', b'QUEUE.EXTEND',
-                              b'QUEUE.DESCRIBE', b'QUEUE.CANCEL', b'QUEUE.PROMOTE'})
+_SHARED_COMMANDS = _UNROUTED_COMMANDS.union(b"""
+    GET MGET SET DEL DELEX LOCK.ACQUIRE LOCK.RELEASE CACHE.LEASE QUEUE.PUBLISH QUEUE.PUBLISHBATCH QUEUE.ACK QUEUE.NACK QUEUE.EXTEND
+    QUEUE.CANCEL QUEUE.PROMOTE QUEUE.DESCRIBE QUEUE.STATE QUEUE.LAG QUEUE.INFO QUEUE.GROUPS QUEUE.SCAN QUEUE.DLQ""".split())
 
 
 class Kind(enum.Enum):
@@ -152,7 +159,7 @@ class _Request:
         self._began = now()
         self._deadline = self._began + (cluster.timeout if timeout is None else timeout)
         command = commands[-1 if kind is Kind.TRANSACTION else 0]  # A handler's commit ends with its acknowledgement.
-        self._name = encode(command[0])
+        self._name = encode(command[0]).upper()
         self._service = service_of(self._name) if len(command) > 1 else None
         self._group = cluster.group(self._service, command[1]) if self._service else None
         self._node = cluster.current
@@ -188,6 +195,13 @@ class _Request:
             return False  # The tag may select another Raft group.
         return b'\r\nWAIT\r\n' not in self._pieces[0].upper()
 
+    def _pipeline(self) -> Pipeline:
+        """Returns the pipeline for this command and its Raft group, which an outage of another group does not delay."""
+        command, group = self._commands[0], self._group
+        if self._name in _UNROUTED_COMMANDS and len(command) > (key := 3 if self._name.startswith(b'EVAL') else 1):
+            group = self._cluster.group('keys', command[key])
+        return Pipeline.at(self._node, (self._name, group), self._channel.reserved())
+
     async def _run_in_turn(self) -> Any:
         async with self._cluster.runtime.turn(self._channel.lane is Lane.URGENT, self._is_shared, self._deadline):
             self._channel.process.check()
@@ -203,9 +217,8 @@ class _Request:
             self.sent = False
             try:
                 if self._is_shared:
-                    pipeline = Pipeline.at(node, (self._name, self._group), channel.reserved())
                     packed = self._pieces if self._kind in _SINGLE_KINDS else [b''.join(pack([one])) for one in self._commands]
-                    replies = await pipeline.call(self, packed)
+                    replies = await self._pipeline().call(self, packed)
                     reply = replies[0] if self._kind in _SINGLE_KINDS else _without_transient(replies)
                 elif self._kind in _SINGLE_KINDS:
                     connection = channel.move_to(node) or await self._connect()

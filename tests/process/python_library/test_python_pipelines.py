@@ -35,6 +35,28 @@ async def test_concurrent_publishes_share_log_entries(node, client):
     assert 0 < entries() - before <= 30
 
 
+@mock.patch('synaxis._cluster.FIRST_SURVEY_DELAY', LONG)
+@mock.patch('synaxis._pipeline.STALL_TIME', LONG)
+@with_client
+async def test_queries_and_commands_share_a_connection_unless_they_may_block(node, admin):
+    id, relay = await admin.queue('mail').publish('first'), Relay(node)
+    async with synaxis.asyncio.connect(addresses(relay)) as client:
+        mail = client.queue('mail')
+        await admin.command('QUEUE.CONSUME', 'mail', 'GROUP', 'workers', 'CONSUMER', 'one')
+        for call in (lambda: mail.state(id), mail.counts, mail.dead_letters,
+                     lambda: client.command('incr', 'count'), lambda: client.command('EVAL', 'return 1', 1, 'count')):
+            await asyncio.gather(*(call() for _ in range(50)))
+        assert [command[0] for command in relay.commands].count(b'HELLO') == 2  # One is the login, and one is from connect().
+        assert await client.cache.get('count') == b'50'
+        held = relay.hold('BLPOP')
+        await client.command('RPUSH', 'list', 1, 2)
+        first, = start(client.command('BLPOP', 'list', 0))
+        await until(held.arrived.is_set)
+        assert await client.command('BLPOP', 'list', 0) == [b'list', b'2']
+        held.deliver()
+        await first
+
+
 @with_client
 async def test_a_cancellation_or_an_error_affects_no_other_request(node, client):
     await client.command('MSET', 'a', 'A', 'b', 'B')
