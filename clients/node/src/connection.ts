@@ -81,7 +81,7 @@ export class Connection {
   receivedAt = -Infinity;
   /** How long the handshake and the login have taken. */
   loginTime = Infinity;
-  private users = 0;
+  users = 0;
   private unanswered = 0;
   private tcp: net.Socket | undefined;
   private stream: net.Socket | undefined;

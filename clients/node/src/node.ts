@@ -26,7 +26,7 @@ export class Node {
   loginTime = Infinity;
   private asksRole = false;
   private readonly resolver: Resolver;
-  private readonly lanes = new Map<Lane, Connection>();
+  private readonly lanes = new Map<Lane | number, Connection>(); // Those of `messages` are numbered.
   private readonly idle: Connection[] = [];
   /** After a failover, the logins of a thousand waiters must not hold up renewals and health checks. */
   private readonly opening = new Limiter(OPENING_MAX);
@@ -39,14 +39,20 @@ export class Node {
   /** Returns a connection, which may not be ready yet. The caller must put() it back. */
   take(lane: Lane): Connection {
     while (this.idle.at(-1)?.isRetired) this.idle.pop();
-    let connection = isPooled(lane) ? this.idle.pop() : this.lanes.get(lane);
+    const key = lane === 'messages' ? this.leastBusy() : lane;
+    let connection = isPooled(lane) ? this.idle.pop() : this.lanes.get(key);
     if (!connection || connection.isRetired) {
       connection = new Connection(this.endpoint, this.resolver, isPooled(lane) ? this.opening : undefined);
-      if (!isPooled(lane)) this.lanes.set(lane, connection);
+      if (!isPooled(lane)) this.lanes.set(key, connection);
     }
     connection.addUser();
     this.users++;
     return connection;
+  }
+
+  private leastBusy(): number {
+    const loads = Array.from({ length: POOL_SIZE }, (_, key) => this.lanes.get(key)?.users ?? 0);
+    return loads.indexOf(Math.min(...loads));
   }
 
   put(lane: Lane, connection: Connection): void {

@@ -65,6 +65,10 @@ def test_concurrent_calls_share_a_connection_with_those_that_the_server_overlaps
     run_cases('sharedConnections', 'blockingCommands')
 
 
+def test_concurrent_changes_of_messages_share_a_round_trip():
+    run_cases('changesByIds')
+
+
 def test_a_worker_fills_all_its_places_although_handlers_start_in_several_turns():
     run_cases('slowStarts')
 

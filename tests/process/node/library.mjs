@@ -206,6 +206,23 @@ const cases = {
     assert.equal(new Set(sockets.flatMap((each) => [...each])).size, kinds.length);
   },
 
+  async changesByIds() {
+    const queue = client.queue('changed');
+    const ids = await queue.publishBatch(times(128, String), { delay: LONG });
+    const calls = { 'QUEUE.PROMOTE': (id) => queue.promote(id), 'QUEUE.REDRIVE': (id) => queue.redrive({ ids: [id] }), 'QUEUE.CANCEL': (id) => queue.cancel(id) };
+    await client.command(['QUEUE.JOIN', 'changed', 'GROUP', 'workers', 'CONSUMER', 'one']);
+    for (const id of ids.slice(0, 3)) await queue.redrive({ ids: [id] });
+    assert.ok(await connections() < 8); // Calls that are made one after another need only one connection.
+    await Promise.all(ids.map(calls['QUEUE.REDRIVE'])); // This opens all connections.
+    for (const [name, call] of Object.entries(calls)) {
+      const sent = record(name);
+      const counts = await Promise.all(ids.map(call));
+      assert.deepEqual(counts, ids.map(() => Number(name !== 'QUEUE.REDRIVE')));
+      assert.equal(new Set(sent.map(({ socket }) => socket)).size, 64);
+      assert.equal(sent.filter(({ sharesWrite }) => sharesWrite).length, 64); // No call has waited for a reply to another.
+    }
+  },
+
   async blockingCommands() {
     const { laneFor } = require(`${folder}/dist/lane.js`);
     const byOption = ['XREAD', 'XREADGROUP', 'LOCK.ACQUIRE', 'LOCK.OBSERVE'];
