@@ -260,16 +260,14 @@ def problems(params):
 assert problems({}) == []
 single = lambda name='clean_up', **options: {'OPTIONS': {'tasks': {f'shop.tasks.{name}': options}}}
 assert problems(single(delay=5, unique='all', nx=True)) == problems(single(cron='0 3 * * *', tz='UTC')) == []
-assert problems(single(retries=1, backoff=5)) == problems({'OPTIONS': {'backoff': 5, **single(retries=1)['OPTIONS']}}) == []
+assert problems(single(backoff=5)) == problems({'OPTIONS': {'backoff': 5}}) == []  # A call may supply the retries.
 for rule in '@Daily', '*/15 1,3-5 2/3 JAN-mar fri-sun':
     assert problems(single(cron=rule)) == [], rule
 for params, word in [
         ({'OPTION': {}}, 'OPTION'), ({'QUEUES': 'mail'}, 'lists'), ({'QUEUES': ['']}, 'queue'),
         *(({'OPTIONS': {name: value}}, word) for name, value, word in [
             ('retrys', 5, 'retrys'), ('priority', 2, 'no effect'), ('imports', ['absent'], 'absent'),
-            ('nodes', 'localhost:port', 'port'), ('timeout', 'long', 'timeout'), ('backoff', 5, 'no task has retries'),
-            ('encode', str, 'decode')]),
-        (single(backoff=5), 'without retries'), (single(retry_on=OSError), 'without retries'),
+            ('nodes', 'localhost:port', 'port'), ('timeout', 'long', 'timeout'), ('encode', str, 'decode')]),
         (single(retrys=5), 'retrys'), (single(retries='5'), 'retries'), (single(queue='mail'), 'queue_name'),
         (single(priority=1), 'no effect'), (single(tz='UTC'), 'no effect'), (single(nx=True), 'no effect'),
         (single(cron='0 3 * * *', tz='Berlin'), 'Berlin'), (single('charge', every=60), 'order'),

@@ -45,7 +45,6 @@ from ._cron import check_cron
 from ._results import CALL_HEADER, STATUS, call_in, change, finish, history_of, result_of, task_error, using_in
 
 _DJANGOS_OWN = {'queue': 'queue_name', 'priority': 'priority', 'at': 'run_after'}
-_RETRY_OPTIONS = {'backoff', 'backoff_max', 'retry_on'}
 _caches_of_thread = threading.local()
 
 declared: dict[str, DjangoTask] = {}  # by module path
@@ -81,7 +80,6 @@ class App(Tasks):
         self._alias, self._queue_names, self._sender = backend.alias, backend.queues, type(backend)
         _effective({name: value for name, value in options.items() if name != 'queue'})
         super().__init__(**options)
-        self._given = options.keys()
         self.around_run(self._as_request)
         self.on_failure(self._announce_failure)
 
@@ -108,13 +106,8 @@ class App(Tasks):
                     raise TypeError(f'the option {min(ignored)!r} has no effect without a schedule')
                 if options.nx and not (options.id or options.unique):
                     raise TypeError("the option 'nx' has no effect without id or unique")
-                if not options.retries and (ignored := _RETRY_OPTIONS & given.keys()):
-                    raise TypeError(f'the option {min(ignored)!r} has no effect without retries')
             except (TypeError, ValueError) as error:
                 raise ValueError(f'{name}: {error}') from None
-        is_retried = self._defaults.retries or any(task._options.retries for task in self._tasks.values())
-        if not is_retried and (ignored := _RETRY_OPTIONS & self._given):
-            raise TypeError(f'the option {min(ignored)!r} has no effect, because no task has retries')
 
     def prepare(self, task: DjangoTask, args: Iterable[Any], kwargs: Mapping[str, Any]) -> Call:
         prepared = self._register(task).options(**self._placement(task), **_effective(getattr(task, 'overrides', {})))
