@@ -18,9 +18,10 @@ from traits import traits
 TRAITS = traits(tier='extended')
 
 LAST_RELEASE, TOO_OLD = 'd033241', '5c298e9'
-# These scenarios of the last release rely on what the changelog lists as changed: the setting STRICT_REDIS=no, and
-# that a transaction stops at a limit.
-INTENDED_BREAKS = ('a_commit_that_is_larger_than_the_whole_quota_fails_its_job', 'a_commit_that_stops_halfway_is_not_repeated')
+# These scenarios of the last release rely on what the changelog lists as changed: the setting STRICT_REDIS=no,
+# that a transaction stops at a limit, and that EXEC fails with OOM instead of EXECABORT in a full database.
+INTENDED_BREAKS = ('a_commit_that_is_larger_than_the_whole_quota_fails_its_job', 'a_commit_that_stops_halfway_is_not_repeated',
+                   'a_stop_returns_the_message_of_a_waiting_commit')
 
 
 def pass_a_lock_on(stage: Stage) -> None:
