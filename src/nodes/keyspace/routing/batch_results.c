@@ -133,6 +133,7 @@ static void report_failure(struct node *n, const struct pending_unit *u, struct 
 
 void client_queue_fail_waiting(struct client_queue *q)
 {
+    list_remove(&q->ready);
     q->order.in_flight++; /* This keeps the callbacks from freeing the queue. */
     while (!list_empty(&q->order.waiting)) {
         struct pending_unit *u = first_unit(&q->order.waiting);
@@ -141,7 +142,7 @@ void client_queue_fail_waiting(struct client_queue *q)
         report_failure(q->n, u, reply_from_resp(SLICE_LIT("-ERR the connection has closed: nothing was done\r\n")));
         pending_unit_free(u);
     }
-    q->order.in_flight--;
+    client_queue_unit_landed(q);
 }
 
 /* Handles a unit whose request has failed. */

@@ -406,6 +406,10 @@ static inline void take_unit(struct client_queue *q, struct open_batch *b, uint6
 /* Moves a ready queue's first units into batches, unless they are a long pipeline for which there is no `room`. */
 static void take_units(struct client_queue *q, struct list *all, int64_t *room)
 {
+    if (q->is_cut) {
+        client_queue_fail_waiting(q);
+        return;
+    }
     bool is_long = q->work >= LONG_PIPELINE_UNITS && !q->is_shared;
     if (is_long && long_pipeline_must_wait(q, room)) {
         return;

@@ -51,6 +51,7 @@ struct client_queue {
     uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
     bool awaits_budget;   /* the first unit is a script that the group has turned away */
     bool awaits_handler;  /* the command in flight has been handed back (hand_back.c) */
+    bool is_cut;          /* such a command has lost its client, so the waiting units fail instead of being sent */
     bool refused;         /* the leading units that need no space are sent without the others, which were refused */
     bool passed_over;     /* none of the units that were sent last has been answered */
     bool is_shared;       /* see client_queue_add_shared() */
@@ -170,7 +171,8 @@ void unit_upload_add(struct node *n, struct open_batch *b);
 /* Handles the reply to a batch, and frees the batch. `resent` says whether its request was sent more than once. */
 void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent);
 
-/* Drops the unsent units of a client that has gone, because they must not take effect without an earlier command. */
+/* Drops the unsent units of a client that has gone, because they must not take effect without an earlier command.
+ * This may free the queue. It must not run while the connection is closing, because a reply would resume that. */
 void client_queue_fail_waiting(struct client_queue *q);
 
 /* Call it when a queue has nothing in flight. Returns true if its first unit had been handed back. That command then

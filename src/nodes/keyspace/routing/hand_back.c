@@ -93,7 +93,7 @@ bool hand_back_begin(struct client_queue *q)
     }
     struct conn *conn = conn_find(q->n, q->conn);
     if (conn == NULL) {
-        client_queue_fail_waiting(q);
+        q->is_cut = true;
         return false;
     }
     if (q->handed_back_unit != u->item.number) {
@@ -115,9 +115,7 @@ bool hand_back_begin(struct client_queue *q)
 
 void hand_back_end(struct client_queue *q)
 {
-    if (q->conn == 0) {
-        client_queue_fail_waiting(q);
-    }
+    q->is_cut |= q->conn == 0;
     /* The next unit is sent again even if it was handed back too, so that no handler runs inside another's reply. */
     if (!list_empty(&q->order.waiting)) {
         first_unit(&q->order.waiting)->handed_back = false;
