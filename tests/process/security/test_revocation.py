@@ -44,7 +44,8 @@ def test_streams_and_waiting_requests_end_with_their_password():
             set_user(member, 'ann', 'reset', 'on', '>pw', '~*', '+@all')
             with member.client() as admin, Events(member, 'nodes', login) as stream:
                 admin.cmd('LOCK.ACQUIRE', f'lock{number}', 'EXCLUSIVE', 'TTL', 600000)
-                wait_for('the user', lambda: gateway.request('GET', '/cluster', headers=login)[0] == 200)
+                # Until the gateway knows the user, it would serve her HTTP requests as the open user default.
+                wait_for('the user', lambda: as_user(gateway, 'ann', 'pw')).close()
                 wanted = {'resource_id': f'lock{number}', 'lock_type': 'exclusive', 'timeout': 60}
                 waiting = [pool.submit(node.request, 'POST', '/lock/acquire', wanted, login, 60) for node in (member, gateway)]
                 wait_for('the waiters', lambda: member.metric('synaxis_lock_waiters') == 2)
