@@ -62,7 +62,11 @@ async function scanStep({ topic, group, state, cursor = '0' }, count) {
  */
 async function delayedStep(at, count) {
   const [state, from] = (at.cursor ?? 'delayed 0').split(' ');
-  const { items, cursor } = await scanStep({ ...at, state, cursor: from }, count).catch((error) => (state === 'waiting' && error.code === 'ERR' ? { items: [], cursor: undefined } : Promise.reject(error))); // An older cluster version has no batches.
+  const { items, cursor } = await scanStep({ ...at, state, cursor: from }, count).catch((error) => {
+    // Cluster version 12 has no batches. Any other error must not look like an empty list.
+    if (state === 'waiting' && error.code === 'LOADING' && error.message.includes('needs version')) return { items: [], cursor: undefined };
+    throw error;
+  });
   return { items, cursor: cursor ? `${state} ${cursor}` : state === 'delayed' ? 'waiting 0' : undefined };
 }
 

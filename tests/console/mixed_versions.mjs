@@ -1,6 +1,6 @@
 /* During an upgrade, the page shows what nodes of the older release lead, and their version. */
 import assert from 'node:assert/strict';
-import { nodes, open, test, until } from './browser.mjs';
+import { nodes, open, redis, test, until } from './browser.mjs';
 import { fill } from './tiles.mjs';
 
 await test(async () => {
@@ -15,4 +15,8 @@ await test(async () => {
   await page.locator('.topics tr', { hasText: /mail60/ }).getByRole('link').click();
   await page.getByRole('button', { name: 'Delete mail' }).waitFor();
   assert.deepEqual(errors, []);
+  // The list of delayed messages also asks for batches, which this cluster version refuses.
+  await redis(nodes[0], 'QUEUE.PUBLISH', 'mail', 'later', 'DELAY', '3600000');
+  await page.getByRole('button', { name: 'Delayed 1' }).click();
+  await page.locator('.messages > li', { hasText: /delayed.*later/ }).waitFor();
 });
