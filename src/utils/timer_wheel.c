@@ -108,7 +108,11 @@ void wheel_set(struct timer_wheel *w, struct timer *t, uint64_t at_ms)
 static bool first_occupied(const struct timer_wheel *w, struct place *out)
 {
     for (int level = 0; level < WHEEL_LEVELS; level++) {
+        uint64_t any = 0;
         for (unsigned word = 0; word < WHEEL_SLOTS / 64; word++) {
+            any |= w->occupied[level][word];
+        }
+        for (unsigned word = 0; any != 0; word++) {
             uint64_t bits = w->occupied[level][word];
             if (bits != 0) {
                 *out = (struct place){level, word * 64 + (unsigned)__builtin_ctzll(bits)};

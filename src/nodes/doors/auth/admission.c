@@ -231,7 +231,8 @@ static bool resolves_edit(const struct call *c)
 
 bool admission_allows(struct call *c)
 {
-    bool current = freshness_use(c->n) && (!access_file_is_edited(c->n) || resolves_edit(c));
+    bool is_edited = c->n->opt.acl_file != NULL && access_file_is_edited(c->n); /* Most nodes can skip the call. */
+    bool current = freshness_use(c->n) && (!is_edited || resolves_edit(c));
     return (current && c->conn->admission.unmet == 0) || decide(c, current);
 }
 

@@ -117,7 +117,7 @@ static uint64_t save_arguments(struct slowlog *log, const struct call *c)
 {
     uint64_t position = log->position;
     uint8_t *start = log->ring + position % RING_BYTES, *at = start + sizeof(uint32_t);
-    bool is_plain = command_uses_engine(c->cmd) && c->long_at == 0;
+    bool is_plain = (command_uses_engine(c->cmd) || c->cmd->names[0].kind == NAME_STREAM) && c->long_at == 0;
     le32_put(start, c->argc);
     for (uint32_t i = 0; i < shown_args(c->argc); i++) {
         slice_t arg = c->argv[i];

@@ -481,8 +481,11 @@ static void ask_for_receivers(struct node *n, enum subscription_kind kind)
 
 void censuses_send(struct node *n)
 {
-    ask_for_receivers(n, SUBSCRIPTION_CHANNEL);
-    ask_for_receivers(n, SUBSCRIPTION_SHARD);
+    struct census *const *filling = pubsub_of(n)->censuses.filling;
+    if (filling[SUBSCRIPTION_CHANNEL] != NULL || filling[SUBSCRIPTION_SHARD] != NULL) { /* Every turn comes here. */
+        ask_for_receivers(n, SUBSCRIPTION_CHANNEL);
+        ask_for_receivers(n, SUBSCRIPTION_SHARD);
+    }
 }
 
 static bool is_last_name(const struct census *s, slice_t name)

@@ -50,12 +50,9 @@ static void send_counts(struct node *n, struct node_peer *to, slice_t counts)
     }
 }
 
-void pubsub_report_subscribers(struct node *n)
+/* This stays out of line, so that the many turns without subscriptions do not pay for its stack frame. */
+__attribute__((noinline)) static void report_subscribers(struct node *n, struct subscriptions *table)
 {
-    struct subscriptions *table = n->doors->subscriptions;
-    if (table->by_pair.count == 0 && table->changes.len == 0) {
-        return;
-    }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         if (!peer_linked(p)) {
@@ -72,6 +69,14 @@ void pubsub_report_subscribers(struct node *n)
         }
     }
     door_buf_used(&table->changes);
+}
+
+void pubsub_report_subscribers(struct node *n)
+{
+    struct subscriptions *table = n->doors->subscriptions;
+    if (table->by_pair.count > 0 || table->changes.len > 0) {
+        report_subscribers(n, table);
+    }
 }
 
 void pubsub_turn(struct node *n)

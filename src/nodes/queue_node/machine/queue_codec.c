@@ -2,12 +2,13 @@
  * structs of queue_sm.h; optional fields of the items of a batch stand behind a mask, because batches are most of what the log carries.
  *
  * A decoder takes all that is left and refuses bytes left over, unknown bits and lengths beyond limits.h; it never asserts. */
+#include "nodes/queue_node/machine/plain_item.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/job_options.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/version_limits.h"
 
-enum { CLAIM_PART_BYTES = 4 + 8, ITEM_HEAD_BYTES = 8 + 4 + 1 + 1 };
+enum { CLAIM_PART_BYTES = 4 + 8 };
 enum item_field { I_DELAY = 1, I_KEY = 2, I_ID = 4, I_DEDUP = 8, I_MAXLEN = 16, I_FENCE = 32, I_USER = 64, I_PRIORITY = 128 };
 enum claim_field { C_NO_ACK = 1, C_SHARED = 2, C_KEEPS_CONSUMER = 4 };
 enum settle_field { S_KIND = 3, S_MODE_SHIFT = 2, S_BY_ID = 16, S_DELAY = 32, S_REASON = 64, S_MORE = 128 };

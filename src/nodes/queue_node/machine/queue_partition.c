@@ -5,6 +5,7 @@
  * whatever the floor, `start` of a queue topic stays at or below every pend. Floor and start are looked at once per apply (part_dirty).
  *
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
+#include "nodes/queue_node/machine/plain_item.h"
 #include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_batches.h"
 #include "nodes/queue_node/machine/queue_deduplication.h"
@@ -559,7 +560,7 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
     uint32_t n = reader_u32(r);
     struct reader whole = *r;
     for (uint32_t i = 0; i < n && r->ok; i++) {
-        r->ok = queue_parse_item(sm, r, &it);
+        r->ok = queue_skip_plain_item(r) ? r->ok : queue_parse_item(sm, r, &it);
     }
     if (!reader_done(r)) {
         return;
