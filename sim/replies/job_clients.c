@@ -500,7 +500,7 @@ static void put_operation(struct job_load *l, struct job_request *r, const struc
     }
 }
 
-/* Once the work is over, the operator only removes what keeps a job from ending by itself. */
+/* Once the work has ended, the operator only removes what keeps a job from ending by itself. */
 static struct job *choose_help(struct job_load *l, enum operation_kind *kind)
 {
     struct job_history *h = &l->history;

@@ -15,7 +15,7 @@ struct job_load {
     struct job_history history;
     enum job_phase phase;
     bool evicts;          /* The operator may lower the database's quota. */
-    uint32_t next_job;    /* The inspector describes this job next, once the work is over. */
+    uint32_t next_job;    /* The inspector describes this job next, once the work has ended. */
     uint32_t audited;     /* The number of jobs that the audit has passed. */
     uint32_t drain_steps; /* The number of the operator's commands since the work ended. */
     struct job_wait wait; /* The newest wait, at whose jobs the inspector and the operator aim. */

@@ -72,7 +72,7 @@ struct job {
     struct job_delivery *deliveries; /* The newest is first. */
     struct job_delivery *decider;    /* The delivery whose confirmed acknowledgement must be its outcome. */
     uint64_t sent_us, stored_us;
-    uint64_t ended_us;   /* By this time it was over for good. */
+    uint64_t ended_us;   /* By this time it had ended. */
     uint64_t removed_us; /* By this time it was cancelled or purged. */
     uint64_t gone_us;    /* By this time its topic was deleted. */
     uint64_t dead_us;    /* A reply has last found it dead at this time. */
@@ -80,7 +80,7 @@ struct job {
     uint64_t dead_asked_us, dead_since_us;
     bool is_cancelled;    /* A confirmed QUEUE.CANCEL must be its outcome. */
     bool is_forgotten;    /* A reply has shown that its outcome has expired. */
-    bool has_final_state; /* A reply has shown that it is over for good. */
+    bool has_final_state; /* A reply has shown that it has ended. */
     enum seen_state outcome;
     uint64_t details; /* A digest of the first description of its outcome, or 0. */
 };
@@ -164,7 +164,7 @@ bool history_may_lack_group(const struct job_history *h, const struct job *job);
 bool history_shows_death(const struct job_history *h, const struct job *job);
 /* Returns true if anything may have ended the job, or made it a dead letter. */
 bool history_may_be_over(const struct job_history *h, const struct job *job);
-/* Notes that the job is over for good. */
+/* Notes that the job has ended. */
 void history_note_end(const struct job_history *h, struct job *job);
 
 /* These check and record the replies to a job's QUEUE.PUBLISH, to a QUEUE.ACK, and to an operation. The reply is an

@@ -237,7 +237,7 @@ void report_check_description(struct job_history *h, struct job *job, uint64_t a
 
 /* --- Waiting */
 
-/* Returns the job that has been over for the longest time, as far as that is certain, and sets *since_us. */
+/* Returns the job that has ended first, as far as that is certain, and sets *since_us. */
 static const struct job *first_over(const struct job_history *h, const struct job_wait *w, uint64_t *since_us)
 {
     const struct job *first = NULL;
@@ -269,13 +269,13 @@ void report_check_wait(struct job_history *h, const struct job_wait *w, slice_t 
             return;
         }
         reported |= 1u << at;
-        expect(e, state_of(row) >= SEEN_DEAD, "Q24: a wait reports %s, which is not over", job->id);
+        expect(e, state_of(row) >= SEEN_DEAD, "Q24: a wait reports %s, which has not ended", job->id);
         check_description(h, job, w->sent_us, row, false);
     }
     uint64_t over_us;
     const struct job *missed = first_over(h, w, &over_us);
     if (reported == 0 && over_us < w->sent_us && w->replaced_us == NEVER_US) {
-        expect(e, false, "Q24: a wait misses %s, which was over before it began", missed->id);
+        expect(e, false, "Q24: a wait misses %s, which had ended before it began", missed->id);
     }
     /* A node's clock may be one percent fast. */
     uint64_t waited_us = (e->sim->now_us - w->sent_us) * 102 / 100 + ROUNDING_US;
@@ -299,7 +299,7 @@ void report_check_waiting(struct job_history *h, const struct job_wait *w)
         return;
     }
     const struct job *job = first_over(h, w, &over_us);
-    expect(e, job == NULL || now_us < over_us + patience_us, "Q24: a wait goes on, although %s is over",
+    expect(e, job == NULL || now_us < over_us + patience_us, "Q24: a wait goes on, although %s has ended",
            job != NULL ? job->id : "");
     expect(e, now_us - patience_us < w->replaced_us, "Q24: a wait goes on, although a later one has begun");
     expect(e, w->timeout_ms == 0 || now_us - patience_us < w->sent_us + (uint64_t)w->timeout_ms * MS,

@@ -67,7 +67,7 @@ int cmd_queue_show(struct cli *c)
     return code == CLI_OK ? cli_request(c, &w, 0, show_message) : code;
 }
 
-/* Prints the result of a message that is over, or says why it has none. Returns the exit code. */
+/* Prints the result of a message that has ended, or says why it has none. Returns the exit code. */
 static int show_outcome(struct cli *c, const char *id, slice_t message)
 {
     slice_t state = resp_field_text(message, "state"), type = resp_field_text(message, "result_type");

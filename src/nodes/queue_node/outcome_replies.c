@@ -1,4 +1,4 @@
-/* Answers QQ_DESCRIBE, and keeps those that wait until one of their messages is over (docs/internals/outcomes.md,
+/* Answers QQ_DESCRIBE, and keeps those that wait until one of their messages has ended (docs/internals/outcomes.md,
  * "Waiting"). */
 #include "nodes/queue_node/message_reply.h"
 
@@ -97,7 +97,7 @@ bool reply_step_describe(struct node_group *g, struct message_reply *f)
 
 /* --- Waiting */
 
-/* Returns true if one of a waiting reply's messages among those that may have departed is over. */
+/* Returns true if one of a waiting reply's messages among those that may have departed has ended. */
 static bool is_affected(struct node_group *g, const struct queue_query *q, const struct queue_departed *d)
 {
     struct message_name from = {d->topic, d->partition, d->from}, to = {d->topic, d->partition, d->to}, name;
