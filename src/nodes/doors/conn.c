@@ -248,7 +248,7 @@ void conn_resume(struct node *n, struct conn *c)
     if (conn_is_throttled(c) || c->gate_state == GATE_WAITING) {
         return;
     }
-    if (c->paused && !c->closing && !c->retry && !c->long_waits && !waits_alone(c) && c->login_answer_ms == 0 && c->next_slot - c->first_slot < most && conn_has_room(c)) {
+    if (c->paused && !c->closing && !c->retry && !c->long_waits && !waits_alone(c) && c->login_answer_ms == 0 && (c->next_slot - c->first_slot < most || pipeline_may_exceed_bound(n, c)) && conn_has_room(c)) {
         c->paused = c->reads_while_paused = false;
         c->input_unparsed = c->seen_bytes > 0;
         c->last_ms = n->now_ms; /* The time in which the node did not read is not the client's silence. */
@@ -350,7 +350,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
     ahead.end = 0;
     ahead.over = !resp_parser_is_idle(&c->resp);
     while (at < data.len && !c->closing) {
-        if (c->login_answer_ms != 0 || waits_alone(c) || bound_reached(n->opt.bounds, BOUND_PIPELINE, c->next_slot - c->first_slot) || !conn_has_room(c)) {
+        if (c->login_answer_ms != 0 || waits_alone(c) || (bound_reached(n->opt.bounds, BOUND_PIPELINE, c->next_slot - c->first_slot) && !pipeline_may_exceed_bound(n, c)) || !conn_has_room(c)) {
             pause_commands(n, c, data.len - at);
             break;
         }

@@ -1,5 +1,8 @@
 """Commands on keys, locks and topics that one connection pipelines share their commits."""
+import contextlib
+import itertools
 import random
+import re
 import signal
 import socket
 import struct
@@ -158,21 +161,52 @@ def test_a_lost_connection_skips_no_command():
             assert retry(watcher.cmd, 'MGET', 'first', 'second') != [None, '1']
 
 
+@contextlib.contextmanager
+def write_in_progress(cluster, *commands):
+    """Sends commands that write `key`, and keeps them from completing by freezing a node with a cached copy."""
+    leader, reader = cluster.leader(), cluster.followers()[0]
+    with leader.client(timeout=60) as writer, reader.client(timeout=60) as cached:
+        writer.cmd('SET', 'key', 1)
+        cached.cmd('GET', 'key')
+        reader.freeze()
+        before = entries(leader)
+        writer.send(b''.join(encode(*command) for command in commands))
+        wait_for('the entry of the write', lambda: entries(leader) > before)
+        yield
+        reader.signal(signal.SIGCONT)
+
+
 @traits(tier='extended')
 def test_renewals_do_not_wait_for_the_writes_of_others():
     with Cluster(3, {**CALM, 'CACHE_LEASE': '60000'}) as cluster:
         wait_raised(cluster)
         cluster.settle_leaders()
-        leader, reader = cluster.leader(), cluster.followers()[0]
-        with leader.client(timeout=60) as client, leader.client(timeout=60) as writer, reader.client(timeout=60) as cached:
+        with cluster.leader().client(timeout=60) as client:
             renewals = [('LOCK.RENEW', name, acquire(client, name, 'TTL', HOUR_MS)['lock_id']) for name in 'ab']
-            pipeline(client, [renewals[0], ('HGET', 'hash', 'field')])
-            writer.cmd('SET', 'key', 1)
-            cached.cmd('GET', 'key')
-            reader.freeze()
-            before = entries(leader)
-            writer.send(encode('SET', 'key', 2))
-            wait_for('the entry of the write', lambda: entries(leader) > before)
-            replies = pipeline(client, renewals)
-            reader.signal(signal.SIGCONT)
+            client.cmd('GET', 'absent')
+            pipeline(client, [renewals[0], ('GET', 'absent')])  # This read pauses, and is then answered from its copy.
+            with write_in_progress(cluster, ('SET', 'key', 2)):
+                replies = pipeline(client, renewals)
             assert not any(isinstance(reply, RespError) for reply in replies), replies
+
+
+@traits(tier='extended')
+def test_long_pipelines_begin_without_a_reply():
+    with Cluster(3, {**CALM, 'CACHE_LEASE': '60000', 'REQUEST_TIMEOUT': '60000'}) as cluster, contextlib.ExitStack() as stack:
+        wait_raised(cluster)
+        cluster.settle_leaders()
+        watcher, *clients = (stack.enter_context(cluster.leader().client(timeout=60)) for _ in range(4))
+        message = retry(watcher.cmd, 'QUEUE.PUBLISH', 'mail', 'x', 'DELAY', HOUR_MS)
+        describe, polls = ('QUEUE.DESCRIBE', 'mail', message), itertools.count()
+        retry(clients[0].cmd, *describe)
+        pipelines = ([describe] * 7, [('INCR', 'key')] + [('QUEUE.CANCEL', 'mail', message)] * 600,
+                     [('MULTI',), ('INCR', 'key'), ('EXEC',)] * 600)
+
+        def begun():
+            return int(re.search(r'total_commands_processed:(\d+)', watcher.cmd('INFO', 'stats'))[1]) - next(polls)
+
+        with write_in_progress(cluster, ('MULTI',), ('SET', 'key', 2), ('QUEUE.PUBLISH', 'mail', 'y'), ('EXEC',)):
+            for client, commands in zip(clients, pipelines):
+                goal = begun() + len(commands)
+                client.send(b''.join(encode(*command) for command in commands))
+                wait_for(f'the start of each {commands[-1][0]}', lambda goal=goal: begun() >= goal)

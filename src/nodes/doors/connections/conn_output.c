@@ -29,6 +29,9 @@
 enum {
     /* The lowest estimate for a big reply. LIMIT_PIPELINE replies of this size add up to OUTPUT_BYTES. */
     BIG_REPLY_BYTES_MIN = 1024,
+    /* A new connection has one big reply in flight, and then this many. If they are all small too, it has no limit but
+     * their size, so a long pipeline takes three round trips. */
+    SECOND_WINDOW_REPLIES = 8,
     OWED_TIMES = 8,
     FEW_PUSHES_BYTES = 4096,
     KEEP_BYTES = 128 * 1024, /* A buffer that has grown larger is freed after use. */
@@ -152,8 +155,8 @@ void conn_big_reply_done(struct node *n, struct conn *c, struct door_slot *s, ui
     }
     /* An error reply counts as 0 bytes, because it does not show how much data was collected for it. */
     if (bytes > 0) {
+        c->big_reply_guess /= c->big_reply_measured ? 2 : SECOND_WINDOW_REPLIES;
         c->big_reply_measured = true;
-        c->big_reply_guess /= 2;
         c->big_reply_bytes = update_estimate(c->big_reply_bytes, bytes);
     }
 }

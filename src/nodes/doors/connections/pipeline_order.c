@@ -180,9 +180,9 @@ bool pipeline_may_begin(struct call *c)
 {
     struct conn_pipeline *o = &c->conn->order;
     c->is_joined = c->cmd->may_join != NULL && should_join(c);
+    o->has_paused = c->again;
     if (c->again) {
         o->joins_left = JOINED_RUN_MAX;
-        o->has_paused = true;
         return false;
     }
     enum lane lane = lane_of(c);
@@ -251,15 +251,15 @@ void pipeline_begun(const struct call *c)
     struct conn_pipeline *o = &conn->order;
     /* EXEC has left MULTI by now. Unless it runs alone, it has joined the engine's commands. */
     enum lane lane = c->cmd->flags & CMD_NOT_QUEUED && !conn->alone ? LANE_ENGINE : lane_of(c);
-    o->has_paused = false;
     if (conn->kind != DOOR_RESP || c->slot < conn->first_slot || lane == LANE_NONE) {
         return;
     }
     if (o->end <= conn->first_slot) {
         *o = (struct conn_pipeline){
             .lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no, .joins_left = o->joins_left};
-    } else if (c->is_joined && o->last_kind != c->cmd->names[0].kind) {
-        o->joins_left = JOINED_RUN_MAX;
+    } else if (c->is_joined && (o->last_kind != c->cmd->names[0].kind ||
+                                (c->cmd->flags & (CMD_WRITE | CMD_SELF_ORDERED)) == CMD_WRITE)) {
+        o->joins_left = JOINED_RUN_MAX; /* A service would pause for each write that it does not order itself. */
     }
     o->joins_left = (uint16_t)minus_or_zero(o->joins_left, c->is_joined);
     o->last_kind = c->is_joined ? c->cmd->names[0].kind : 0;
@@ -289,6 +289,15 @@ void pipeline_allow_repeat(const struct call *c, slice_t input, size_t size)
 bool pipeline_is_blocked(const struct conn *c)
 {
     return c->order.blocking_end > c->first_slot;
+}
+
+bool pipeline_may_exceed_bound(const struct node *n, const struct conn *c)
+{
+    /* A transaction takes a slot for MULTI, one for EXEC and two for each command, although it is a single unit. */
+    enum { TRANSACTION_FACTOR = 3 };
+    uint64_t slots = TRANSACTION_FACTOR * bound_of(n->opt.bounds, BOUND_PIPELINE);
+    return c->kind == DOOR_RESP && c->order.lane == LANE_ENGINE && c->last_command->flags & CMD_NOT_QUEUED &&
+           c->next_slot - c->first_slot < slots && client_memory_may_keep(n, slots * sizeof *c->slots);
 }
 
 bool pipeline_orders_client(const struct command *cmd)

@@ -33,6 +33,9 @@ void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c
 /* Returns true if the connection has a command with WAIT or BLOCK whose reply has not been written yet. */
 bool pipeline_is_blocked(const struct conn *c);
 
+/* Returns true if a connection whose reply slots have reached BOUND_PIPELINE may still begin a command. */
+bool pipeline_may_exceed_bound(const struct node *n, const struct conn *c);
+
 /* Returns true if the command's reply is one that conn.holds_replies describes. */
 bool pipeline_orders_client(const struct command *cmd);
 
