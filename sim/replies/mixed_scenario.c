@@ -194,6 +194,32 @@ static void run_round(struct mixed_run *r)
     expect(e, missed == 0, "RP-mixed: a consumer did not see the value %" PRIu64, missed);
 }
 
+/* Pipelines identical requests for messages, which share claims. They must get the messages in order, and miss none. */
+static void consume_in_pipeline(struct episode *e)
+{
+    uint32_t published = episode_draw(e, STEPS_MAX), commands = 2 + episode_draw(e, STEPS_MAX), received = 0;
+    uint32_t count = 1 + episode_draw(e, 3);
+    bool pauses = episode_draw(e, 2);
+    episode_retry(e, OPERATOR, episode_draw(e, 2) ? "QUEUE.DELETE {%s}work" : "QUEUE.PURGE {%s}work", e->name);
+    episode_retry(e, OPERATOR, "QUEUE.CREATE {%s}work PARTITIONS 1 VISIBILITY %d", e->name, HOUR_MS);
+    for (uint32_t i = 0; i < published; i++) {
+        episode_retry(e, OPERATOR, "QUEUE.PUBLISH {%s}work %u", e->name, i);
+    }
+    for (uint32_t i = 0; i < commands; i++) {
+        episode_send(e, SENDER, "QUEUE.CONSUME {%s}work GROUP g CONSUMER c SHARED COUNT %u", e->name, count);
+        episode_sleep(e, pauses ? episode_draw(e, MS) : 0);
+    }
+    for (uint32_t i = 0; i < commands; i++) {
+        slice_t messages = episode_receive(e, SENDER);
+        expect(e, reply_count(messages) <= count && (reply_count(messages) > 0 || received == published),
+               "RP-mixed: a consumer got %u messages after %u of %u", reply_count(messages), received, published);
+        for (uint32_t k = 0; k < reply_count(messages); k++, received++) {
+            expect(e, reply_number(reply_field(reply_element(messages, k), "payload")) == received,
+                   "RP-mixed: a consumer did not get message %u next", received);
+        }
+    }
+}
+
 void scenario_mixed_order(struct episode *e)
 {
     struct mixed_run r = {.episode = e};
@@ -205,5 +231,6 @@ void scenario_mixed_order(struct episode *e)
     take_grant(&r, episode_retry(e, SENDER, "LOCK.ACQUIRE {%s} EXCLUSIVE TTL %d", e->name, HOUR_MS));
     for (uint32_t round = 0; round < ROUNDS && episode_active(e); round++) {
         run_round(&r);
+        consume_in_pipeline(e);
     }
 }

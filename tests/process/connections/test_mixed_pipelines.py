@@ -115,6 +115,23 @@ def test_a_replaced_topic_does_not_change_the_order_or_the_replies():
             assert client.cmd('GETDEL', 'key') == '1' and client.cmd('SELECT', 0) == 'OK' and client.cmd('GET', 'key') is None
 
 
+def test_identical_requests_for_messages_share_claims():
+    consume = ('QUEUE.CONSUME', *GROUP, 'CONSUMER', 'c', 'SHARED', 'COUNT', 2)
+    with Cluster(1, CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
+        wait_raised(cluster)
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', HOUR_MS)
+        retry(client.cmd, *consume)
+
+        def takes_few_commits():
+            client.cmd('QUEUE.PUBLISHBATCH', 'jobs', 101, *range(101))
+            before = entries(cluster.nodes[0])
+            replies = pipeline(client, [consume] * 60 + [('QUEUE.PUBLISH', 'jobs', 'later'), consume])
+            payloads = [[as_map(message)['payload'] for message in reply] for reply in replies[:60] + replies[61:]]
+            assert payloads == [list(map(str, range(101)[at:at + 2])) for at in range(0, 120, 2)] + [['later']], payloads
+            return entries(cluster.nodes[0]) - before <= 5
+        wait_for('a pipeline without other entries', takes_few_commits)
+
+
 def test_a_retry_takes_over_its_wait_in_a_mixed_pipeline():
     with Cluster(1, CALM) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[0].client(timeout=60) as waiter:
         wait_raised(cluster)

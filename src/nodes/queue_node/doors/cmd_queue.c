@@ -2,7 +2,7 @@
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/keyspace/host/full_disk_admission.h"
 #include "nodes/replicated/commands/service_commands.h"
-#include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/doors/queue_consume.h"
 #include "nodes/queue_node/doors/write_queue.h"
 #include "nodes/queue_node/doors/queue_release.h"
 
@@ -584,6 +584,8 @@ static void handle_queue_consume(struct call *c)
     }
     if (m.o.block) {
         call_may_block(c, BLOCKED_WAITING);
+    } else if (consume_repeat(c)) {
+        return;
     }
     /* Such a worker also waits for a message that its last acknowledgement unblocks, so it may ask at once. */
     c->overlaps_settlements = m.o.block && m.shared;

@@ -27,6 +27,9 @@ static struct conn *consume_end(struct node *n, struct consume *x)
     wheel_cancel(&queue_doors(n)->consume_wheel, &x->timer);
     list_remove(&x->of_member);
     consume_abandon_claim(n, x); /* X2 */
+    if (x->ahead != NULL || x->behind != NULL) {
+        repeats_remove(n, x);
+    }
     x->member->polled_ms = n->now_ms;
     x->member = NULL;
     struct conn *c = x->conn != 0 ? conn_find(n, x->conn) : NULL;
@@ -39,20 +42,35 @@ static struct conn *consume_end(struct node *n, struct consume *x)
 
 void consume_reply(struct node *n, struct consume *x, slice_t reply)
 {
+    struct consume *behind = x->behind;
     struct conn *c = consume_end(n, x);
     if (c != NULL) {
         metrics_request(&n->metrics, METRIC_REQUEST_WRITE, x->o.view == VIEW_JOIN ? METRIC_OPERATION_QUEUE_CHANGE : METRIC_OPERATION_CONSUME, reply, n->now_ms - x->began_ms);
         conn_reply(n, c, x->slot, reply);
+        if (x->n_sharers > 0) { /* An error or an empty result applies to all commands that have shared the claims. */
+            repeats_reply(n, behind, x->n_sharers, reply);
+        }
     }
 }
 
 void consume_topic_gone(struct node *n, struct consume *x)
 {
-    struct deferred_call *k = x->deferred;
-    x->deferred = NULL;
-    k->topic_gone = x->waited_there;
-    consume_end(n, x);
-    deferred_call_restart(n, k);
+    /* The commands that repeat it run again too, so that they stay behind it. */
+    for (x->busy++; x != NULL;) {
+        struct consume *behind = x->behind;
+        if (behind != NULL) {
+            behind->busy++;
+        }
+        if (x->state != CONSUME_ENDED) {
+            struct deferred_call *k = x->deferred;
+            x->deferred = NULL;
+            k->topic_gone = x->waited_there;
+            consume_end(n, x);
+            deferred_call_restart(n, k);
+        }
+        consume_leave(n, x);
+        x = behind;
+    }
 }
 
 void consume_leave(struct node *n, struct consume *x)
@@ -88,7 +106,7 @@ void consume_reply_nothing(struct node *n, struct consume *x)
 
 static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why);
 
-void consume_begin(struct call *c, struct local_member *m, const struct consume_options *o)
+struct consume *consume_new(struct call *c, struct local_member *m, const struct consume_options *o)
 {
     struct node *n = c->n;
     struct consume *x = xcalloc(1, sizeof *x);
@@ -105,6 +123,13 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
     m->conn = c->conn->id;
     m->visibility_ms = o->view != VIEW_JOIN ? o->visibility_ms : m->visibility_ms;
     c->later = true;
+    return x;
+}
+
+void consume_begin(struct call *c, struct local_member *m, const struct consume_options *o)
+{
+    struct node *n = c->n;
+    struct consume *x = consume_new(c, m, o);
     consume_wake_at(n, x, UINT64_MAX);
     x->busy++;
     if (o->view == VIEW_JOIN) {
@@ -113,6 +138,9 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
         local_member_join(n, m);
     } else if (!m->joined) {
         local_member_join(n, m);
+    } else if (!o->block && o->view == VIEW_QUEUE && c->more_input) {
+        x->state = CONSUME_RETRY; /* It starts after this turn, because the next commands may share its claim. */
+        consume_wake_at(n, x, n->now_ms);
     } else {
         consume_start(n, x);
     }

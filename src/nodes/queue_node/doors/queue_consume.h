@@ -9,7 +9,8 @@ enum consume_state {
     CONSUME_SURVEYING, /* It waits for the first offers of its Raft groups (queue_offers.h). */
     CONSUME_TRYING,  /* one group is asked, at once */
     CONSUME_WAITING, /* It is blocked until a message arrives (queue_waiting.c). */
-    CONSUME_RETRY,   /* a group did not know the topic yet */
+    CONSUME_RETRY,   /* Its timer starts it: a Raft group did not know the topic yet, or its turn has come. */
+    CONSUME_FOLLOWING, /* It repeats the command before it, which claims for both. */
     CONSUME_ENDED,   /* answered, or its client is gone */
 };
 
@@ -47,10 +48,14 @@ struct consume {
     uint64_t claim;           /* The sequence number of its pending claim, or 0. */
     uint64_t abandon_ms;      /* If that claim was withdrawn to be replaced, when it will be abandoned; otherwise 0. */
     struct next_claim next;
+    struct consume *ahead, *behind; /* The identical commands directly before and after it on its connection, or NULL. */
+    uint32_t n_sharers;       /* Its claims also count for this many of the commands behind it. */
 };
 
 /* queue_consume.c. Code of these rooms counts itself in x->busy while it runs and ends with consume_leave, which may free x. */
 void consume_leave(struct node *n, struct consume *x);
+/* Creates the record of a command, which then owns the call's reply slot. It sends nothing. */
+struct consume *consume_new(struct call *c, struct local_member *m, const struct consume_options *o);
 void consume_reply(struct node *n, struct consume *x, slice_t reply);  /* X1 */
 void consume_reply_nothing(struct node *n, struct consume *x);
 void consume_topic_gone(struct node *n, struct consume *x);            /* its call is run again instead of a reply */
@@ -69,6 +74,16 @@ void consume_claim_at(struct node *n, struct consume *x, uint32_t group, bool wa
 void consume_send_next(struct node *n, struct consume *x);
 /* Withdraws the command's claim. It still takes the claim's messages, but ignores any other reply. */
 void consume_withdraw(struct node *n, struct consume *x);
+
+/* queue_consume_repeats.c */
+/* Handles a QUEUE.CONSUME without BLOCK if it repeats the unanswered command before it. Returns false otherwise. */
+bool consume_repeat(struct call *c);
+/* Returns how many of the commands behind `x` fit into its claim. */
+uint32_t repeats_count(const struct consume *x);
+/* Takes an ending command out of its list, which must have another one. If it was the first, the next one starts. */
+void repeats_remove(struct node *n, struct consume *x);
+/* Gives one reply to `count` commands, from `x` on. */
+void repeats_reply(struct node *n, struct consume *x, uint32_t count, slice_t reply);
 
 /* queue_give_back.c */
 /* Withdraws the command's claim, if it has one, and gives back whatever that delivers. */

@@ -31,17 +31,15 @@ static void acknowledge(struct node *n, const struct consume *x, uint32_t group,
     request_submit(n, r);
 }
 
-/* Appends the messages of a claim's reply as an array. */
-static void put_claimed(struct node *n, struct consume *x, uint32_t group, slice_t reply, struct buf *b)
+/* Appends the next `count` messages of a claim's reply as an array. */
+static void put_claimed(struct node *n, struct consume *x, uint32_t group, struct reader *r, uint32_t count, struct buf *b)
 {
-    struct reader r = reader_of(reply);
-    uint32_t count = reply_head_get(&r).count;
     resp_array(b, count);
     struct buf acks = {0};
     for (uint32_t i = 0; i < count; i++) {
         struct delivery d;
         struct queue_message m;
-        bool ok = queue_get_delivery(&r, &d) && reply_get_message(&r, &m);
+        bool ok = queue_get_delivery(r, &d) && reply_get_message(r, &m);
         syn_assert(ok);
         if (x->o.view == VIEW_STREAM) {
             put_stream_entry(b, &m);
@@ -57,9 +55,9 @@ static void put_claimed(struct node *n, struct consume *x, uint32_t group, slice
             }
         }
     }
-    give_back_overflow(n, x, group, &r);
 }
 
+/* Hands out the messages of a claim. The commands that have shared it and get none claim again. */
 static void reply_messages(struct node *n, struct consume *x, uint32_t group, slice_t reply)
 {
     struct buf b = {0};
@@ -68,8 +66,19 @@ static void reply_messages(struct node *n, struct consume *x, uint32_t group, sl
         put_streams_head(&b, c != NULL ? c->proto : 3, 1);
         put_streams_key(&b, c != NULL ? c->proto : 3, topic_name(x->topic));
     }
-    put_claimed(n, x, group, reply, &b);
-    consume_reply(n, x, buf_slice(&b));
+    struct reader r = reader_of(reply);
+    x->n_sharers = 0;
+    for (uint32_t left = reply_head_get(&r).count; left > 0; buf_clear(&b)) {
+        struct consume *behind = x->behind;
+        uint32_t count = behind != NULL && left > x->o.count ? x->o.count : left;
+        put_claimed(n, x, group, &r, count, &b);
+        left -= count;
+        if (left == 0) {
+            give_back_overflow(n, x, group, &r);
+        }
+        repeats_reply(n, x, 1, buf_slice(&b));
+        x = behind;
+    }
     buf_fini(&b);
 }
 
@@ -133,7 +142,9 @@ static void claim_waits(struct node *n, struct request *r)
 
 static void send_claim(struct node *n, struct consume *x)
 {
-    struct request *r = claim_request(n, x->member, &x->o, x->next.group, x->next.waits ? CLAIM_WAITS : 0, claim_done);
+    struct consume_options o = x->o;
+    o.count *= 1 + x->n_sharers;
+    struct request *r = claim_request(n, x->member, &o, x->next.group, x->next.waits ? CLAIM_WAITS : 0, claim_done);
     r->arg = (uintptr_t)x;
     r->on_waiting = claim_waits;
     x->member->rotate++;
@@ -237,6 +248,7 @@ void consume_start(struct node *n, struct consume *x)
     x->skipped = false;
     x->tried = x->offers_tried = 0;
     x->first = m->rotate;
+    x->n_sharers = x->behind != NULL ? repeats_count(x) : 0;
     if (!m->joined || m->rejoin || !m->subscription.admits) {
         x->state = CONSUME_JOINING;
         return;
