@@ -95,6 +95,41 @@ static void test_a_write_does_not_overtake_a_deferred_one(void **state)
     expect(":1\r\n:2\r\n:3\r\n:4\r\n");
 }
 
+/* Pipelines enough large values to fill three batches. */
+static void push_large_values(const char *length_before_replies)
+{
+    enum { VALUES = 40, VALUE_BYTES = 32000 };
+    struct buf commands = {0}, replies = {0};
+    for (int i = 1; i <= VALUES; i++) {
+        buf_printf(&commands, "*3\r\n$5\r\nRPUSH\r\n$1\r\nl\r\n$%d\r\n%0*d\r\n", VALUE_BYTES, VALUE_BYTES, i);
+        buf_printf(&replies, ":%d\r\n", i);
+    }
+    buf_put_u8(&commands, 0);
+    buf_put_u8(&replies, 0);
+    send_ahead((const char *)commands.ptr);
+    four_run(f, SETTLE_MS);
+    assert_string_equal(four_ask(f, other, 0, "LLEN l"), length_before_replies);
+    four_hold(f, leader, client, false);
+    four_run(f, VALUES * STEP_MS);
+    expect((const char *)replies.ptr);
+    buf_fini(&commands);
+    buf_fini(&replies);
+}
+
+static void test_full_batches_do_not_wait_for_replies(void **state)
+{
+    (void)state;
+    start(four_start_raft());
+    push_large_values(":40\r\n");
+}
+
+static void test_a_full_batch_does_not_overtake_a_deferred_write(void **state)
+{
+    (void)state;
+    start(four_start_raft_with(use_short_batches));
+    push_large_values(":1\r\n");
+}
+
 static void test_a_read_does_not_overtake_a_deferred_one(void **state)
 {
     (void)state;
@@ -242,6 +277,8 @@ int main(void)
         TEST(test_writes_do_not_wait_for_replies),
         TEST(test_reads_do_not_wait_for_replies),
         TEST(test_a_write_does_not_overtake_a_deferred_one),
+        TEST(test_full_batches_do_not_wait_for_replies),
+        TEST(test_a_full_batch_does_not_overtake_a_deferred_write),
         TEST(test_a_read_does_not_overtake_a_deferred_one),
         TEST(test_a_deferred_read_does_not_see_a_later_write),
         TEST(test_writes_keep_their_order_when_the_leader_fails),

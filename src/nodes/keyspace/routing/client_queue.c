@@ -327,6 +327,9 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
         return b;
     }
     if (u->queue->order.in_flight > 0 && (b != NULL || goes_alone(u))) {
+        if (b != NULL) {
+            b->is_full = true;
+        }
         return NULL;
     }
     b = xmalloc(sizeof *b);
@@ -498,6 +501,9 @@ static void submit_batch(struct node *n, struct open_batch *b)
     }
     if (b->class != CLASS_READS && cache_doors(n)->n_tracking > 0) {
         track_writes(n, b, request_id_of(n, r));
+    }
+    if (b->is_full) {
+        make_ready(CONTAINER_OF(b->units.prev, struct pending_unit, item.link)->queue); /* It may send another. */
     }
     request_submit(n, r);
 }

@@ -77,6 +77,7 @@ struct open_batch {
     uint64_t began_ms;
     enum batch_class class;
     uint8_t flags;
+    bool is_full; /* a client has had to keep units back */
     size_t bytes;
     struct open_batch *next_upload;
     struct buf tracked_writes; /* the u64 connection and cause of each client, while this node has tracking clients */

@@ -10,6 +10,9 @@
 enum {
     /* This bounds the units that one deferred unit can send back. A longer pipeline fills its batches anyway. */
     JOINED_WORK_MAX = 512,
+    /* Units of this much work fill a batch with few commands, so their pipelines may overlap at any length. */
+    BULKY_WORK = 16,
+    BULKY_WORK_IN_FLIGHT = 2048, /* This keeps Raft's window of 1 MiB full. */
     CLOSED_SETS = 8,
 };
 _Static_assert((int)JOINED_WORK_MAX < LIMIT_BATCH_UNITS, "a guard and the units behind it fit one batch");
@@ -24,9 +27,17 @@ void overlap_begin_set(struct client_queue *q, enum batch_class class)
     q->set.n_lasts = 0;
 }
 
+static bool has_room_for_bulky_unit(const struct client_queue *q)
+{
+    const struct pending_unit *u = first_unit(&q->order.waiting);
+    return unit_work(u) >= BULKY_WORK && q->order.in_flight * unit_work(u) < BULKY_WORK_IN_FLIGHT &&
+           q->set.class == CLASS_WRITES && u->route.followers == 0;
+}
+
 bool overlap_may_join(const struct client_queue *q)
 {
-    if (!send_order_may_send(q->n, &q->order) || q->order.in_flight + q->work >= JOINED_WORK_MAX ||
+    if (!send_order_may_send(q->n, &q->order) ||
+        (q->order.in_flight + q->work >= JOINED_WORK_MAX && !has_room_for_bulky_unit(q)) ||
         !unit_may_overlap(first_unit(&q->order.waiting))) {
         return false;
     }
