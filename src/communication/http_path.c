@@ -7,17 +7,7 @@
 
 bool utf8_valid(slice_t s)
 {
-    for (size_t i = 0; i < s.len;) {
-        /* Eight bytes of ASCII without a NUL pass at once. */
-        uint64_t word = s.ptr[i] < 0x80 && s.len - i >= 8 ? le64_get(s.ptr + i) : 0;
-        uint32_t code = 1;
-        size_t n = ((word | (word - 0x0101010101010101)) & 0x8080808080808080) == 0 ? 8 : utf8_at(s, i, &code);
-        if (n == 0 || code == 0) {
-            return false;
-        }
-        i += n;
-    }
-    return true;
+    return utf8_text_length(s) == s.len;
 }
 
 /* Parameters are decoded behind the path in the same buffer; as it may move, they are offsets until all are there. */

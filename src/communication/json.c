@@ -4,9 +4,9 @@
 #include "communication/http_path.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
-#include "utils/log.h"
 #include "utils/mutant.h"
 #include "utils/settings/units.h"
+#include "utils/text/text.h"
 
 #include <jansson.h>
 #include <limits.h>
@@ -221,7 +221,7 @@ void json_put_string(struct buf *out, slice_t s)
     }
     buf_reserve(out, s.len + s.len / 4); /* Growing step by step would copy a large text several times. */
     buf_put_u8(out, '"');
-    log_escape_json(out, s);
+    text_put_json(out, s);
     buf_put_u8(out, '"');
 }
 

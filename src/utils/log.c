@@ -51,27 +51,13 @@ void log_escape_text(struct buf *out, slice_t s)
 
 void log_escape_json(struct buf *out, slice_t s)
 {
-    for (size_t i = 0; i < s.len;) {
-        while (s.len - i >= 32 && s.ptr[i] < 0x80 && text_put_json_block(out, s.ptr + i)) {
-            i += 16;
-        }
-        uint32_t code = 0;
-        size_t n = utf8_at(s, i, &code);
-        if (n == 0) {
-            buf_append_str(out, "\\ufffd");
-            n = 1;
-        } else if (code == '"' || code == '\\') {
-            buf_append(out, (uint8_t[]){'\\', (uint8_t)code}, 2);
-        } else if (text_is_hidden(code)) {
-            text_put_json_escape(out, code);
-        } else {
-            /* The visible characters beyond ASCII that follow are copied with it. */
-            for (size_t more; i + n < s.len && s.ptr[i + n] >= 0x80 && (more = utf8_at(s, i + n, &code)) > 0 && !text_is_hidden(code);) {
-                n += more;
-            }
-            buf_append(out, s.ptr + i, n);
-        }
+    for (size_t i = 0; i < s.len; i++) {
+        size_t n = utf8_text_length(slice_of(s.ptr + i, s.len - i));
+        text_put_json(out, slice_of(s.ptr + i, n));
         i += n;
+        if (i < s.len) {
+            buf_append_str(out, s.ptr[i] == 0 ? "\\u0000" : "\\ufffd");
+        }
     }
 }
 

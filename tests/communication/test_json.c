@@ -274,7 +274,7 @@ static void credentials_are_read(void **state)
     buf_fini(&scratch);
 }
 
-/* Long ASCII text is checked and escaped in blocks, so each character is tried at each place of one, and across two. */
+/* Long text is checked and escaped in blocks, so each character is tried at each place of one, and across two. */
 static void a_character_is_written_alike_at_every_place(void **state)
 {
     (void)state;

@@ -124,12 +124,60 @@ static void the_edit_distance_ignores_case_and_dashes(void **state)
     assert_int_equal(text_distance(SLICE_LIT("json"), SLICE_NONE), 4);
 }
 
+/* Each character is tried in a block, at a place that changes from one to the next. */
+static void json_escapes_exactly_the_hidden_characters(void **state)
+{
+    (void)state;
+    static const char padding[] = "0123456789012345678901234567890123456789";
+    struct buf text = {0}, got = {0}, want = {0};
+    for (uint32_t code = 0x80; code <= 0x10ffff; code = code == 0xd7ff ? 0xe000 : code + 1) {
+        text.len = got.len = want.len = 0;
+        buf_append(&text, padding, code % 19);
+        buf_append(&want, padding, code % 19);
+        utf8_put(&text, code);
+        (text_is_hidden(code) ? text_put_json_escape : utf8_put)(&want, code);
+        buf_append_str(&text, padding);
+        buf_append_str(&want, padding);
+        text_put_json(&got, buf_slice(&text));
+        assert_true(slice_eq(buf_slice(&got), buf_slice(&want)) && utf8_text_length(buf_slice(&text)) == text.len);
+    }
+    buf_fini(&text);
+    buf_fini(&got);
+    buf_fini(&want);
+}
+
+/* Four bytes from the edges of UTF-8's ranges are tried at the start, across the end of a block, and at the end. */
+static void text_ends_at_its_first_invalid_byte(void **state)
+{
+    (void)state;
+    static const uint8_t edges[] = {0,    'x',  0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbf,
+                                    0xc1, 0xc2, 0xe0, 0xe1, 0xed, 0xf0, 0xf4, 0xf5};
+    static const size_t places[] = {0, 2, 8, 16, 17, 18, 31};
+    uint8_t text[35];
+    for (uint32_t choice = 0; choice < 1 << 16; choice++) {
+        for (size_t p = 0; p < sizeof places / sizeof *places; p++) {
+            memset(text, 'x', sizeof text);
+            for (size_t k = 0; k < 4; k++) {
+                text[places[p] + k] = edges[choice >> 4 * k & 15];
+            }
+            slice_t s = slice_of(text, sizeof text);
+            size_t want = places[p], n;
+            for (uint32_t code; want < s.len && (n = utf8_at(s, want, &code)) > 0 && code != 0;) {
+                want += n;
+            }
+            assert_int_equal(utf8_text_length(s), want);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(files_come_in_three_forms),
         cmocka_unit_test(every_character_is_written_and_read),
         cmocka_unit_test(some_characters_are_not_seen),
+        cmocka_unit_test(json_escapes_exactly_the_hidden_characters),
+        cmocka_unit_test(text_ends_at_its_first_invalid_byte),
         cmocka_unit_test(numbers_have_units),
         cmocka_unit_test(the_edit_distance_ignores_case_and_dashes),
     };

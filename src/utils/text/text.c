@@ -4,6 +4,34 @@
 
 #include "utils/assert.h"
 
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
+
+/* Long texts are examined in blocks of 16 bytes. Comparing a block yields 0xff or 0 for each of its bytes. */
+enum { BLOCK_BYTES = 16 };
+typedef uint8_t block_t __attribute__((vector_size(BLOCK_BYTES)));
+
+static inline block_t block_at(const uint8_t *p)
+{
+    block_t block;
+    memcpy(&block, p, sizeof block);
+    return block;
+}
+
+/* Returns a bit for each byte of a comparison's result. */
+static inline uint64_t block_bits(block_t result)
+{
+#ifdef __SSE2__
+    return (uint32_t)_mm_movemask_epi8((__m128i)result);
+#else
+    /* Each multiplication gathers eight results into one byte. */
+    const uint64_t ones = UINT64_MAX / 0xff, places = 0x8040201008040201;
+    uint64_t low = le64_get((uint8_t *)&result) & places, high = le64_get((uint8_t *)&result + 8) & places;
+    return low * ones >> 56 | high * ones >> 56 << 8;
+#endif
+}
+
 size_t utf8_at(slice_t s, size_t i, uint32_t *code)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
@@ -23,6 +51,47 @@ size_t utf8_at(slice_t s, size_t i, uint32_t *code)
     return c < least[n] || c > 0x10ffff || (c >= 0xd800 && c <= 0xdfff) ? 0 : n;
 }
 
+/* Returns true if no byte of the block at `p` is NUL, or is invalid in UTF-8 after the three bytes before it. */
+static inline bool continues_text(const uint8_t *p)
+{
+    block_t b = block_at(p), lead = block_at(p - 1);
+    if (block_bits(((b | (b - 1) | block_at(p - 3)) & 0x80) == 0x80) == 0) {
+        return true; /* The block and the bytes before it are ASCII. */
+    }
+    block_t must_continue =
+        ((lead & 0xc0) == 0xc0) | ((block_at(p - 2) & 0xe0) == 0xe0) | ((block_at(p - 3) & 0xf0) == 0xf0);
+    block_t errors = (must_continue ^ ((b & 0xc0) == 0x80)) | (b == 0) | ((b & 0xfe) == 0xc0) | (b > 0xf4);
+    /* A byte below 0xa0 must not follow 0xe0, and a higher one must not follow 0xed. */
+    errors |= lead == (0xed ^ ((block_t)((b & 0x20) == 0) & (0xed ^ 0xe0)));
+    /* A byte below 0x90 must not follow 0xf0, and a higher one must not follow 0xf4. */
+    errors |= lead == (0xf4 ^ ((block_t)((b & 0x30) == 0) & (0xf4 ^ 0xf0)));
+    return block_bits(errors) == 0;
+}
+
+/* Returns the end of the valid characters that begin at `i` and before `limit`. */
+static size_t skip_characters(slice_t s, size_t i, size_t limit)
+{
+    uint32_t code;
+    for (size_t n; i < limit && s.ptr[i] != 0 && (n = utf8_at(s, i, &code)) > 0;) {
+        i += n;
+    }
+    return i;
+}
+
+size_t utf8_text_length(slice_t s)
+{
+    size_t i = s.len > BLOCK_BYTES ? skip_characters(s, 0, 3) : 0;
+    if (i >= 3) {
+        while (s.len - i >= BLOCK_BYTES && continues_text(s.ptr + i)) {
+            i += BLOCK_BYTES;
+        }
+        /* The last block may have ended within a character, so that one is checked again. */
+        while (s.ptr[--i] >> 6 == 2) {
+        }
+    }
+    return skip_characters(s, i, s.len);
+}
+
 void utf8_put(struct buf *out, uint32_t code)
 {
     int more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
@@ -34,7 +103,7 @@ void utf8_put(struct buf *out, uint32_t code)
 }
 
 /* The table has the control characters, Unicode's Default_Ignorable_Code_Point set, and the line separators. Variation
- * selectors are left out, because many emoji end in one. */
+ * selectors are left out, because many emoji end in one. may_begin_hidden() must cover every range. */
 bool text_is_hidden(uint32_t code)
 {
     static const struct {
@@ -53,40 +122,80 @@ bool text_is_hidden(uint32_t code)
     return false;
 }
 
+/* Writes the six bytes of \uNNNN. */
+static inline void write_escape(uint8_t *to, uint32_t unit)
+{
+    static const uint8_t hex[] = "0123456789abcdef";
+    memcpy(to, (uint8_t[]){'\\', 'u', hex[unit >> 12], hex[unit >> 8 & 15], hex[unit >> 4 & 15], hex[unit & 15]}, 6);
+}
+
 void text_put_json_escape(struct buf *out, uint32_t code)
 {
     if (code > 0xffff) {
-        buf_printf(out, "\\u%04x", 0xd800 + ((code - 0x10000) >> 10));
+        write_escape(buf_reserve(out, 6), 0xd800 + ((code - 0x10000) >> 10));
+        out->len += 6;
         code = 0xdc00 + ((code - 0x10000) & 0x3ff);
     }
-    buf_printf(out, "\\u%04x", code);
+    write_escape(buf_reserve(out, 6), code);
+    out->len += 6;
 }
 
-bool text_put_json_block(struct buf *out, const uint8_t *p)
+/* Marks the first bytes of all hidden characters beyond ASCII, and of a few visible ones, in the block at `p`. */
+static inline block_t may_begin_hidden(const uint8_t *p)
 {
-    const uint64_t ones = UINT64_MAX / 0xff, places = 0x8040201008040201;
-    if ((le64_get(p) | le64_get(p + 8)) & ones << 7) {
-        return false;
+    block_t b = block_at(p), next = block_at(p + 1);
+    return (b == 0xc2) | (b == 0xcd) | ((b == 0xd8) & (next == 0x9c)) | ((b == 0xe1) & (next <= 0xa0)) |
+           ((b == 0xe2) & (next <= 0x81)) | ((b == 0xe3) & (next == 0x85)) | ((b >= 0xef) & (next != 0x9f));
+}
+
+/* Appends the block at `p`, escaped for a JSON string, but stops at a hidden character beyond ASCII. Returns how many
+ * bytes it has taken. Two blocks must be readable at `p`. */
+static inline size_t put_json_block(struct buf *out, const uint8_t *p)
+{
+    uint8_t *to = memcpy(buf_reserve(out, BLOCK_BYTES * sizeof "\\u0000"), p, BLOCK_BYTES);
+    block_t b = block_at(p), special = (b <= 0x1f) | (b == 0x7f) | (b == '"') | (b == '\\');
+    if (block_bits((b & 0x80) == 0x80) != 0) {
+        special |= may_begin_hidden(p);
     }
-    int8_t block __attribute__((vector_size(16)));
-    memcpy(&block, p, 16);
-    uint8_t *to = memcpy(buf_reserve(out, 16 * sizeof "\\u0000"), p, 16);
-    block = (block < 0x20) | (block == 0x7f) | (block == '"') | (block == '\\');
-    /* Each multiplication gathers eight results into one byte, so that `mask` has a bit for each escape. */
-    uint64_t low = le64_get((uint8_t *)&block) & places, high = le64_get((uint8_t *)&block + 8) & places;
-    for (uint64_t mask = low * ones >> 56 | high * ones >> 56 << 8; mask != 0; mask &= mask - 1) {
+    size_t taken = BLOCK_BYTES;
+    for (uint64_t mask = block_bits(special); mask != 0; mask &= mask - 1) {
         size_t k = (size_t)__builtin_ctzll(mask);
+        uint32_t code;
         if (p[k] == '"' || p[k] == '\\') {
             to++[k] = '\\';
-            memcpy(to + k, p + k, 16);
-        } else {
-            memcpy(to + k, (uint8_t[]){'\\', 'u', '0', '0', '0' + p[k] / 16, "0123456789abcdef"[p[k] % 16]}, 6);
+            memcpy(to + k, p + k, BLOCK_BYTES);
+        } else if (p[k] < 0x80) {
+            write_escape(to + k, p[k]);
             to += 5;
-            memcpy(to + k + 1, p + k + 1, 16);
+            memcpy(to + k + 1, p + k + 1, BLOCK_BYTES);
+        } else if (utf8_at(slice_of(p + k, BLOCK_BYTES), 0, &code) > 0 && text_is_hidden(code)) {
+            taken = k;
+            break;
         }
     }
-    out->len = (size_t)(to + 16 - out->ptr);
-    return true;
+    out->len = (size_t)(to + taken - out->ptr);
+    return taken;
+}
+
+void text_put_json(struct buf *out, slice_t s)
+{
+    for (size_t i = 0; i < s.len;) {
+        for (size_t taken = BLOCK_BYTES; taken == BLOCK_BYTES && s.len - i >= (size_t)2 * BLOCK_BYTES; i += taken) {
+            taken = put_json_block(out, s.ptr + i);
+        }
+        /* A block may have ended within a character. The rest of that is not decoded, but copied byte by byte. */
+        uint32_t code;
+        size_t n = utf8_at(s, i, &code);
+        if (n > 0 && text_is_hidden(code)) {
+            text_put_json_escape(out, code);
+            i += n;
+        } else {
+            if (s.ptr[i] == '"' || s.ptr[i] == '\\') {
+                buf_put_u8(out, '\\');
+            }
+            buf_put_u8(out, s.ptr[i++]);
+        }
+    }
 }
 
 uint32_t text_distance(slice_t typed, slice_t word)

@@ -8,6 +8,8 @@
 /* Decodes the UTF-8 character at s.ptr[i] into *code, and returns its length. Returns 0 if it is invalid by RFC 3629,
  * which requires the shortest form, no surrogates, and at most U+10FFFF. `i` must be below s.len. */
 size_t utf8_at(slice_t s, size_t i, uint32_t *code);
+/* Returns the length of the longest prefix that is valid UTF-8 and has no NUL. */
+size_t utf8_text_length(slice_t s);
 /* Appends a code point in UTF-8. */
 void utf8_put(struct buf *out, uint32_t code);
 
@@ -16,9 +18,8 @@ void utf8_put(struct buf *out, uint32_t code);
 bool text_is_hidden(uint32_t code);
 /* Appends a code point as the JSON escape \uNNNN, or as a surrogate pair of two escapes if it is above U+FFFF. */
 void text_put_json_escape(struct buf *out, uint32_t code);
-/* Appends the 16 bytes at `p`, escaped for a JSON string. If some are not ASCII, it appends nothing and returns false.
- * 32 bytes must be readable at `p`. */
-bool text_put_json_block(struct buf *out, const uint8_t *p);
+/* Appends valid UTF-8 as the inside of a JSON string, with escapes for the hidden characters. */
+void text_put_json(struct buf *out, slice_t s);
 
 /* Returns a letter as a capital, a dash as an underscore, and any other byte unchanged. */
 static inline uint8_t text_fold(uint8_t b)
