@@ -6,13 +6,16 @@
 #include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/group_cache.h"
 
-enum { HEAD_BYTES = 1 + 3 * 8 };
+enum {
+    HEAD_BYTES = 1 + 3 * 8,
+    PLAIN_SCAN_BYTES = 1 + 8 + 4 + 1 + 1, /* A longer query asks for values (scan_values.h). */
+};
 
 static struct reply_format query_format(slice_t request)
 {
     switch (request.len > 0 ? request.ptr[0] : 0) {
     case CACHE_QUERY_SCAN:
-        return (struct reply_format){.text = "bq[s]"};
+        return (struct reply_format){.text = request.len > PLAIN_SCAN_BYTES ? "bq[s]*" : "bq[s]"};
     case CACHE_QUERY_STATE:
         return (struct reply_format){.text = "bqqbbw[w]"};
     case CACHE_QUERY_COUNT:

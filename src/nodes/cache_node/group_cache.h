@@ -146,7 +146,7 @@ enum { CACHE_REPLY_DONE = 1 };
 /* Queries, after the service byte: u8 kind, ... Replies are RESP3, but for SCAN: u64 next cursor, u32 n, keys. */
 enum cache_query_kind {
     CACHE_QUERY_VOUCH = 1,      /* the home's own: u64 when it was begun */
-    CACHE_QUERY_SCAN,           /* u64 cursor, u32 count, u8 database, then perhaps u8 types as in struct store_scan */
+    CACHE_QUERY_SCAN,           /* u64 cursor, u32 count, u8 database, then perhaps u8 types as in struct store_scan, then u8 1 for scan_values.h */
     CACHE_QUERY_STATE,          /* key: u8 1, u64 epoch, u64 version, u8 exists, u8 home_state, u32 owner, u32 n, u32 sharers */
     CACHE_QUERY_COUNT,          /* u8 database: u8 1, u64 its keys, u64 bytes of all databases */
     CACHE_QUERY_RANDOM,         /* reserved: it is refused as unknown */

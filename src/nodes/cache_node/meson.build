@@ -100,4 +100,5 @@ service_files += files(
   'node_cacher.c',
   'queries.c',
   'replaced_values.c',
+  'scan_values.c',
 )

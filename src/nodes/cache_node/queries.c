@@ -3,12 +3,13 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/cache_node/scan_values.h"
 
 #include "communication/resp.h"
 #include "nodes/service_calls.h"
 #include "utils/database.h"
 
-static void answer_scan(struct node_group *g, uint64_t now, struct reader *r, struct buf *reply)
+static void answer_scan(struct node *n, struct node_group *g, uint64_t now, struct reader *r, struct buf *reply)
 {
     struct store_scan s = {.cursor = reader_u64(r), .keys = reply};
     size_t at = reply->len;
@@ -18,6 +19,10 @@ static void answer_scan(struct node_group *g, uint64_t now, struct reader *r, st
     buf_put_u64(reply, 0);
     buf_put_u32(reply, 0);
     cache_sm_scan(cache_machine(g), now, &s);
+    /* A further byte asks for the values. With write-back another node may have newer ones, and under PBFT the replies must be equal, which TTLs are not. */
+    if (reader_left(r) > 0 && !n->opt.cache_back && !cache_here(n)->is_bft) {
+        scan_values_put(cache_machine(g), now, reply, at + 12);
+    }
     le64_put(reply->ptr + at, s.cursor);
     le32_put(reply->ptr + at + 8, s.found);
 }
@@ -86,7 +91,7 @@ bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, sli
     buf_put_u8(reply, CACHE_REPLY_DONE);
     switch (asked) {
     case CACHE_QUERY_VOUCH: cache_vouched(n, g, query); return false;
-    case CACHE_QUERY_SCAN: answer_scan(g, now, &r, reply); return true;
+    case CACHE_QUERY_SCAN: answer_scan(n, g, now, &r, reply); return true;
     case CACHE_QUERY_STATE: answer_state(g, now, &r, reply); return true;
     case CACHE_QUERY_WATCH: answer_watch(g, now, &r, reply); return true;
     case CACHE_QUERY_PART: answer_part(n, g, &r, reply); return true;

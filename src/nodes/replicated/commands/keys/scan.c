@@ -227,8 +227,8 @@ static const struct command ROWS[] = {
     {"KEYS", 2, KEY_READ | CMD_ALONE, handle_list, "generic", "Lists the keys that match a pattern.", "pattern",
      "0.3.0", FEATURE_ENGINE, LISTS_NAMES, list_command, TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
     {"SCAN", -2, KEY_READ | CMD_ALONE, handle_list, "generic", "Lists keys page by page.",
-     "cursor [MATCH pattern] [COUNT count] [TYPE type]", "0.3.0", FEATURE_ENGINE, LISTS_NAMES, list_command,
-     TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
+     "cursor [MATCH pattern] [COUNT count] [TYPE type] [WITHVALUES]", "0.3.0", FEATURE_ENGINE, LISTS_NAMES,
+     list_command, TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
     {"DBSIZE", 1, KEY_READ, handle_short_read, "server", "Counts the keys.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES,
      list_command, TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN | TRAIT_WHOLE_DATABASE},
 };
