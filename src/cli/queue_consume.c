@@ -20,7 +20,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { CLAIM_COUNT = 100, CLAIM_BLOCK_MS = 5000, EARLY_PAUSE_MS = 100 };
+/* A file gets larger batches than a pipe, whose reader may be slow and has to finish a batch before it times out. */
+enum { CLAIM_COUNT = 1000, PIPE_CLAIM_COUNT = 100, CLAIM_BLOCK_MS = 5000, EARLY_PAUSE_MS = 100 };
 
 struct consumer {
     struct cli *c;
@@ -54,7 +55,8 @@ static int claim(struct consumer *k, uint64_t block_ms, uint64_t until_ms, uint3
     struct words w = WORDS("QUEUE.CONSUME", c->argv[0], "GROUP", c->opt.group, "CONSUMER", k->name);
     /* A shared consumer takes one message at a time, so that no message waits for a slow reader while another consumer is idle.
      * A file has no such reader. */
-    uint64_t most = c->opt.shared && !k->writes_file ? 1 : k->batch_limit;
+    uint64_t most = k->writes_file ? CLAIM_COUNT : c->opt.shared ? 1 : PIPE_CLAIM_COUNT;
+    most = k->batch_limit < most ? k->batch_limit : most;
     words_add(&w, "COUNT");
     words_number(&w, left < most ? left : most);
     if (c->opt.shared) {
