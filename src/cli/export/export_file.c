@@ -27,6 +27,7 @@ struct fingerprint {
 /* A key in the file. It is identified by two hashes of its database and name. */
 struct written_key {
     struct map_node by_name;
+    struct written_key *next; /* in the file */
     uint64_t second_hash;
     struct fingerprint fingerprint;
     bool seen_again;
@@ -47,10 +48,15 @@ struct file_export {
     struct import *im;
     struct rdb_file file;
     struct map written;
+    struct written_key *first, **end;
+    /* The second pass usually meets the keys in the order of the first, so it tries this one before the map. */
+    struct written_key *expected;
     bool verifying;
     /* The keys of the current page, and an attempt for each. */
     struct import_key **keys;
     struct reading *readings;
+    /* A reader that has ended with one record. It stands for each string whose value came with its name. */
+    struct key_reader string;
 };
 
 /* --- The keys that have been written */
@@ -65,10 +71,12 @@ static bool has_second_hash(const struct map_node *node, const void *hash)
     return CONTAINER_OF(node, struct written_key, by_name)->second_hash == *(const uint64_t *)hash;
 }
 
-static struct written_key *find_written(struct file_export *e, slice_t name)
+static struct written_key *find_written(struct file_export *e, uint64_t hash, uint64_t second_hash)
 {
-    uint64_t second_hash = name_hash(e, name, 1);
-    struct map_node *node = map_find(&e->written, name_hash(e, name, 0), &second_hash, has_second_hash);
+    if (e->expected != NULL && e->expected->by_name.hash == hash && e->expected->second_hash == second_hash) {
+        return e->expected;
+    }
+    struct map_node *node = map_find(&e->written, hash, &second_hash, has_second_hash);
     return node != NULL ? CONTAINER_OF(node, struct written_key, by_name) : NULL;
 }
 
@@ -159,7 +167,8 @@ static bool repeats_a_member(struct reading *k)
 static void write_key(struct file_export *e, struct reading *k, const struct key_reader *r)
 {
     struct import *im = e->im;
-    if (find_written(e, r->key) != NULL) {
+    uint64_t hash = name_hash(e, r->key, 0), second_hash = name_hash(e, r->key, 1);
+    if (find_written(e, hash, second_hash) != NULL) {
         return; /* SCAN may return a name twice. */
     }
     if (r->type == VALUE_STREAM) {
@@ -169,8 +178,10 @@ static void write_key(struct file_export *e, struct reading *k, const struct key
     }
     rdb_file_put(&e->file, im->report.database, r->key, unix_expiry(im, r->expiry), &k->value);
     struct written_key *written = xmalloc(sizeof *written);
-    *written = (struct written_key){.second_hash = name_hash(e, r->key, 1), .fingerprint = k->fingerprint};
-    map_insert(&e->written, &written->by_name, name_hash(e, r->key, 0));
+    *written = (struct written_key){.second_hash = second_hash, .fingerprint = k->fingerprint};
+    map_insert(&e->written, &written->by_name, hash);
+    *e->end = written;
+    e->end = &written->next;
     import_report_key(&im->report, OUTCOME_COPIED, r->key, "");
 }
 
@@ -184,11 +195,12 @@ static bool is_unchanged(const struct import *im, const struct fingerprint *then
 
 static void verify_key(struct file_export *e, const struct reading *k, slice_t name)
 {
-    struct written_key *written = find_written(e, name);
+    struct written_key *written = find_written(e, name_hash(e, name, 0), name_hash(e, name, 1));
     if (written == NULL) {
         import_report_key(&e->im->report, OUTCOME_DIFFERS, name, "it was created during the export");
     } else if (!written->seen_again) {
         written->seen_again = true;
+        e->expected = written->next;
         bool same = is_unchanged(e->im, &written->fingerprint, &k->fingerprint);
         import_report_key(&e->im->report, same ? OUTCOME_VERIFIED : OUTCOME_DIFFERS, name,
                           "it was changed during the export");
@@ -199,9 +211,8 @@ static void verify_key(struct file_export *e, const struct reading *k, slice_t n
 static uint64_t take_deleted_keys(struct file_export *e)
 {
     uint64_t deleted = 0;
-    size_t at = 0;
-    for (struct map_node *node; (node = map_take(&e->written, &at)) != NULL;) {
-        struct written_key *key = CONTAINER_OF(node, struct written_key, by_name);
+    for (struct written_key *key = e->first, *next; key != NULL; key = next) {
+        next = key->next;
         const struct fingerprint *f = &key->fingerprint;
         deleted += !key->seen_again && !import_expires_soon(e->im, f->expiry) &&
                    !(f->digest == 0 && import_expires_soon(e->im, f->first_field_expiry));
@@ -241,18 +252,35 @@ static bool finish_reading(struct file_export *e, struct reading *k, const struc
     return true;
 }
 
-static void take_records(void *arg, uint32_t index, struct key_reader *r)
+static void add_records(const struct file_export *e, struct reading *k, const struct key_reader *r)
 {
     static const enum rdb_type TYPES[VALUE_TYPES] = {
         [VALUE_STRING] = RDB_STRING, [VALUE_LIST] = RDB_LIST, [VALUE_SET] = RDB_SET,
         [VALUE_HASH] = RDB_HASH,     [VALUE_ZSET] = RDB_ZSET, [VALUE_STREAM] = RDB_STREAM};
-    struct file_export *e = arg;
-    struct reading *k = &e->readings[index];
     k->value.rdb.type = TYPES[r->type];
     for (uint32_t i = 0; i < r->n_records && r->type != VALUE_NONE; i++) {
         add_to_fingerprint(e->im, k, r->type, &r->records[i]);
         k->is_torn |= !e->verifying && !encode_record(e->im, k, &r->records[i]);
     }
+}
+
+static void take_string(void *arg, slice_t name, slice_t value, struct expiry expiry)
+{
+    struct file_export *e = arg;
+    struct reading k = {0};
+    e->string.key = name;
+    e->string.expiry = expiry;
+    e->string.records[0].name = value;
+    add_records(e, &k, &e->string);
+    finish_reading(e, &k, &e->string);
+    reading_fini(&k);
+}
+
+static void take_records(void *arg, uint32_t index, struct key_reader *r)
+{
+    struct file_export *e = arg;
+    struct reading *k = &e->readings[index];
+    add_records(e, k, r);
     if (r->status == READ_RUNNING) {
         rdb_file_spill(&e->file, &k->value);
     } else {
@@ -289,11 +317,11 @@ static void handle_page(void *arg, struct import_key **keys, uint32_t n)
 static void run_pass(struct file_export *e, const char *activity)
 {
     struct import *im = e->im;
-    uint32_t empty = import_empty_databases(im, ARGS(WORD("DBSIZE")), "+OK\r\n:0\r\n");
+    uint32_t empty = import_keyless_databases(im, &im->source);
     for (uint32_t database = 0; database < DATABASES; database++) {
         if (!(empty >> database & 1) && import_select_source(im, database)) {
             import_pass_begin(&im->report, activity, 0);
-            import_scan(&im->source, &im->report.cli->opt.match, handle_page, e);
+            import_scan_strings(&im->source, &im->report.cli->opt.match, take_string, handle_page, e);
             import_pass_end(&im->report);
         }
     }
@@ -304,8 +332,11 @@ static void run_pass(struct file_export *e, const char *activity)
 
 void export_file(struct import *im, const char *path)
 {
-    struct file_export e = {.im = im};
+    struct record value = {0};
+    struct file_export e = {.im = im,
+                            .string = {.status = READ_DONE, .type = VALUE_STRING, .records = &value, .n_records = 1}};
     struct import_report *report = &im->report;
+    e.end = &e.first;
     map_init(&e.written);
     rdb_file_open(&e.file, report, path);
     run_pass(&e, "writing");

@@ -151,9 +151,12 @@ bool import_writes_to(const struct import *im, uint32_t to);
 bool import_selects(const struct import *im, uint64_t from, slice_t name);
 /* Returns true if the command line selects a database of the source server, and makes the next commands run in it. */
 bool import_select_source(struct import *im, uint32_t database);
-/* Runs SELECT and a command for all databases of the source server in one round trip, unless only one is imported.
+/* Runs SELECT and a command for all databases of a server in one round trip, unless only one is imported.
  * Returns a bit for each database whose two replies are exactly `empty_replies`, so that it need not be read. */
-uint32_t import_empty_databases(struct import *im, const slice_t *argv, uint32_t argc, const char *empty_replies);
+uint32_t import_empty_databases(const struct import *im, struct import_server *s, const slice_t *argv, uint32_t argc,
+                                const char *empty_replies);
+/* Returns a bit for each database that import_empty_databases() finds without keys. A file has no such bits. */
+uint32_t import_keyless_databases(const struct import *im, struct import_server *s);
 /* Returns true if the target can have a key of this name in a database, and otherwise writes the reason. */
 bool import_accepts_name(uint64_t to, slice_t name, char reason[IMPORT_REASON_BYTES]);
 bool import_is_staging_key(slice_t name);
@@ -186,6 +189,12 @@ typedef void (*import_page_handler)(void *arg, struct import_key **keys, uint32_
 extern const struct cli_list STAGING_KEYS;
 /* Runs one pass over the keys of a server that match any of the patterns, or over all keys if there are none. */
 void import_scan(struct import_server *s, const struct cli_list *patterns, import_page_handler handler, void *arg);
+/* Processes a string whose value came with its name. The slices are valid during the call. */
+typedef void (*import_string_handler)(void *arg, slice_t name, slice_t value, struct expiry expiry);
+/* Works like import_scan(), but asks for the values of short strings too. A key goes to `take_string` if the server has
+ * sent its value, and otherwise to `take_page`. */
+void import_scan_strings(struct import_server *s, const struct cli_list *patterns, import_string_handler take_string,
+                         import_page_handler take_page, void *arg);
 /* Reads the values of keys with zeroed readers, like import_read_keys(). All must have them in the same place. */
 void import_read_source(struct import *im, struct import_key *const *keys, struct key_reader *readers, uint32_t n,
                         record_consumer consume, void *arg);

@@ -296,6 +296,17 @@ static void run_pass(struct database_import *d, const char *activity, struct imp
     import_pass_end(&d->im->report);
 }
 
+/* Selecting a database costs a new connection, so a server that is known to have no keys in it is not asked. */
+static void count_database(struct database_import *d, bool source_is_keyless, bool target_is_keyless)
+{
+    struct import *im = d->im;
+    if (!(source_is_keyless || im->file != NULL) || !target_is_keyless) {
+        select_database(d);
+    }
+    d->source_keys = im->file != NULL ? im->file->live_keys[d->to] : source_is_keyless ? 0 : count_keys(d, &im->source);
+    d->target_keys = target_is_keyless ? 0 : count_keys(d, &im->target);
+}
+
 static void copy_database(struct database_import *d)
 {
     const struct cli_options *o = options(d);
@@ -315,18 +326,24 @@ static void copy_database(struct database_import *d)
     d->has_staged = im->staging_keys > staged_before;
 }
 
-static void verify_database(struct database_import *d)
+/* `is_keyless` says that the source's database is known to have had no keys after the last copy. */
+static void verify_database(struct database_import *d, bool is_keyless)
 {
     struct import *im = d->im;
     uint64_t staged_before = im->staging_keys;
+    bool was_empty = d->source_keys == 0 && d->target_keys == 0;
+    if (was_empty && (im->file != NULL || is_keyless)) {
+        return;
+    }
     select_database(d);
     /* A database that was empty at first may have received keys since. */
-    if (d->source_keys == 0 && d->target_keys == 0 && (im->file != NULL || count_keys(d, &im->source) == 0)) {
+    if (was_empty && count_keys(d, &im->source) == 0) {
         return;
     }
     if (d->n_failed > 1) {
         qsort(d->failed, d->n_failed, sizeof *d->failed, import_compare_hashes);
     }
+    im->target.has_short_strings = true; /* This saves three round trips if the first page has only such keys. */
     run_pass(d, "verifying", &im->source, verify_page);
     d->verified = true;
     if (d->has_staged || im->staging_keys > staged_before) {
@@ -345,13 +362,14 @@ void import_databases(struct import *im)
     bool all = im->source_database == ALL_DATABASES;
     uint32_t n = all ? DATABASES : 1;
     uint64_t target_keys = 0;
+    uint32_t keyless_sources = import_keyless_databases(im, &im->source);
+    uint32_t keyless_targets = import_keyless_databases(im, &im->target);
     for (uint32_t i = 0; i < n; i++) {
         struct database_import *d = &databases[i];
         *d = (struct database_import){
             .im = im, .from = all ? i : (uint32_t)im->source_database, .to = all ? i : (uint32_t)im->target_database};
-        select_database(d);
-        d->source_keys = im->file != NULL ? im->file->live_keys[d->to] : count_keys(d, &im->source);
-        target_keys += d->target_keys = count_keys(d, &im->target);
+        count_database(d, keyless_sources >> i & 1, keyless_targets >> i & 1);
+        target_keys += d->target_keys;
         if (o->delete_extra && d->source_keys == 0 && d->target_keys > 0) {
             import_check_empty_source(im, d->to, import_count_selected(im, &im->target));
         }
@@ -373,10 +391,11 @@ void import_databases(struct import *im)
         }
     }
     /* If nothing differs after all databases have been copied, the target has the state of one moment. */
+    keyless_sources = import_keyless_databases(im, &im->source);
     for (uint32_t i = 0; i < n; i++) {
         struct database_import *d = &databases[i];
         if (!import_stopped(&im->report)) {
-            verify_database(d);
+            verify_database(d, keyless_sources >> i & 1);
         }
         free(d->failed);
     }

@@ -5,7 +5,9 @@
 #include "cli/import/stored_value.h"
 #include "cli/terminal/match_option.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "utils/alloc.h"
+#include "utils/array.h"
 #include "utils/hash.h"
 #include "utils/hash_ring.h"
 
@@ -74,21 +76,35 @@ static void append_reply(void *owner, slice_t reply)
     buf_append_slice(owner, reply);
 }
 
-uint32_t import_empty_databases(struct import *im, const slice_t *argv, uint32_t argc, const char *empty_replies)
+uint32_t import_empty_databases(const struct import *im, struct import_server *s, const slice_t *argv, uint32_t argc,
+                                const char *empty_replies)
 {
-    struct buf replies[DATABASES] = {0};
+    struct buf replies[DATABASES] = {0}, returned = {0};
     uint32_t empty = 0;
-    for (uint32_t i = 0; i < DATABASES && im->source_database == ALL_DATABASES; i++) {
-        import_queue(&im->source, append_reply, &replies[i], ARGS(WORD("SELECT"), NUMBER(i)));
-        import_queue(&im->source, append_reply, &replies[i], argv, argc);
+    if (im->source_database != ALL_DATABASES) {
+        return 0;
     }
-    import_send(&im->source, 0);
-    resp_client_close(&im->source.client); /* The next connection is in the database of import_select() again. */
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        import_queue(s, append_reply, &replies[i], ARGS(WORD("SELECT"), NUMBER(i)));
+        import_queue(s, append_reply, &replies[i], argv, argc);
+    }
+    import_queue(s, append_reply, &returned, ARGS(WORD("SELECT"), NUMBER(s->client.login.database)));
+    import_send(s, 0);
+    if (!slice_eq(buf_slice(&returned), WORD("+OK\r\n"))) {
+        resp_client_close(&s->client); /* The next connection is in the database of import_select() again. */
+    }
+    buf_fini(&returned);
     for (uint32_t i = 0; i < DATABASES; i++) {
         empty |= (uint32_t)slice_eq(buf_slice(&replies[i]), slice_str(empty_replies)) << i;
         buf_fini(&replies[i]);
     }
     return empty;
+}
+
+uint32_t import_keyless_databases(const struct import *im, struct import_server *s)
+{
+    bool is_file = s == &im->source && im->file != NULL;
+    return is_file ? 0 : import_empty_databases(im, s, ARGS(WORD("DBSIZE")), "+OK\r\n:0\r\n");
 }
 
 bool import_is_staging_key(slice_t name)
@@ -217,44 +233,117 @@ void import_read_source(struct import *im, struct import_key *const *keys, struc
     }
 }
 
-/* Passes the keys of a SCAN reply to the handler, and returns the next cursor. It is empty if the reply is invalid. */
-static slice_t handle_page(struct import_server *s, const struct cli_list *patterns, slice_t reply,
-                           import_page_handler handler, void *arg)
+/* One pass over the keys of a server. */
+struct scan {
+    struct import_server *server;
+    const struct cli_list *patterns;
+    import_string_handler take_string; /* NULL if the values are not requested */
+    import_page_handler take_page;
+    void *arg;
+};
+
+/* Advances to the elements of the next field of a map, which must be an array of `count`. Otherwise it clears in->ok.
+ */
+static void enter_column(struct reader *in, const char *name, uint32_t count)
+{
+    struct resp_value field;
+    in->ok = resp_next(in, &field) && slice_eq(field.str, slice_str(name)) && resp_take_array(in) == count && in->ok;
+}
+
+/* Skips `count` values that have no elements. */
+static void skip_values(struct reader *in, uint32_t count)
+{
+    struct resp_value ignored;
+    for (uint32_t i = 0; i < count && resp_next(in, &ignored); i++) {
+    }
+}
+
+/* Passes the selected keys whose values are in the reply to take_string, and appends the others to *keys. `in` is at
+ * the first of `count` names. Returns false if the reply is invalid. */
+static bool take_names(const struct scan *scan, struct reader in, uint32_t count, struct import_key **keys, uint32_t *n)
+{
+    struct reader values = reader_of(SLICE_NONE), ttls = values;
+    struct resp_value name, value, ttl;
+    struct expiry now = expiry_from_ttl(scan->server, 0);
+    if (scan->take_string != NULL) {
+        values = in;
+        skip_values(&values, count + 1); /* The head of the map follows the names. */
+        enter_column(&values, "values", count);
+        ttls = values;
+        skip_values(&ttls, count);
+        enter_column(&ttls, "ttls", count);
+    }
+    for (uint32_t i = 0, cap = 0; i < count; i++) {
+        if (!resp_next(&in, &name) || name.type != RT_BULK) {
+            return false;
+        }
+        bool has_value =
+            resp_next(&values, &value) && resp_next(&ttls, &ttl) && value.type == RT_BULK && ttl.type == RT_INT;
+        if (!match_keeps_listed(scan->patterns, name.str)) {
+            continue;
+        }
+        if (has_value && scan->take_string != NULL) {
+            struct expiry expiry = {now.earliest_ms + (uint64_t)ttl.num, now.latest_ms + (uint64_t)ttl.num};
+            scan->take_string(scan->arg, name.str, value.str, ttl.num >= 0 ? expiry : (struct expiry){0});
+            scan->server->report->done++;
+        } else {
+            *array_push(*keys, *n, cap) = (struct import_key){.name = name.str};
+        }
+    }
+    return true;
+}
+
+/* Passes the keys of a SCAN reply to the handlers, and returns the next cursor. It is empty if the reply is invalid. */
+static slice_t handle_page(const struct scan *scan, slice_t reply)
 {
     struct reader in = reader_of(reply);
-    struct resp_value head, cursor, name;
+    struct resp_value head, cursor;
     if (!resp_next(&in, &head) || head.type != RT_ARRAY || !resp_next(&in, &cursor) || cursor.type != RT_BULK ||
         !resp_next(&in, &head) || head.type != RT_ARRAY) {
         return SLICE_NONE;
     }
-    struct import_key *keys = xcalloc(head.count, sizeof *keys), **list = xcalloc(head.count, sizeof *list);
-    uint32_t n = 0, kept = 0;
-    for (; n < head.count && resp_next(&in, &name) && name.type == RT_BULK; n++) {
-        keys[n].name = name.str;
-        if (match_keeps_listed(patterns, name.str)) {
-            list[kept++] = &keys[n];
-        }
+    struct import_key *keys = NULL;
+    uint32_t n = 0;
+    bool is_valid = take_names(scan, in, head.count, &keys, &n);
+    struct import_key **list = xcalloc(n, sizeof *list);
+    for (uint32_t i = 0; i < n; i++) {
+        list[i] = &keys[i];
     }
-    handler(arg, list, kept);
-    s->report->done += kept;
+    scan->take_page(scan->arg, list, n);
+    scan->server->report->done += n;
     free(keys);
     free((void *)list);
-    return n == head.count ? cursor.str : SLICE_NONE;
+    return is_valid ? cursor.str : SLICE_NONE;
 }
 
-void import_scan(struct import_server *s, const struct cli_list *patterns, import_page_handler handler, void *arg)
+static bool request_page(const struct scan *scan, slice_t cursor, struct buf *reply)
 {
-    const char *pattern = match_server_pattern(patterns);
+    const char *pattern = match_server_pattern(scan->patterns);
+    slice_t argv[7] = {WORD("SCAN"), cursor, WORD("COUNT"), NUMBER(SCAN_COUNT)};
+    uint32_t argc = 4;
+    if (pattern != NULL) {
+        argv[argc++] = WORD("MATCH");
+        argv[argc++] = slice_str(pattern);
+    }
+    if (scan->take_string != NULL) {
+        argv[argc++] = WORD("WITHVALUES");
+    }
+    return import_call(scan->server, reply, argv, argc);
+}
+
+void import_scan_strings(struct import_server *s, const struct cli_list *patterns, import_string_handler take_string,
+                         import_page_handler take_page, void *arg)
+{
+    struct scan scan = {s, patterns, take_string, take_page, arg};
     struct buf reply = {0}, cursor = {0};
     char reason[IMPORT_REASON_BYTES];
     buf_append_str(&cursor, "0");
-    for (bool more = !s->lacks_database; more;) {
-        slice_t argv[] = {WORD("SCAN"),       buf_slice(&cursor), WORD("COUNT"),
-                          NUMBER(SCAN_COUNT), WORD("MATCH"),      slice_str(pattern != NULL ? pattern : "")};
-        if (!import_call(s, &reply, argv, pattern != NULL ? 6 : 4)) {
-            break;
+    for (bool more = !s->lacks_database; more && request_page(&scan, buf_slice(&cursor), &reply);) {
+        if (scan.take_string != NULL && import_error_has(buf_slice(&reply), "syntax error")) {
+            scan.take_string = NULL; /* A node of an older release lacks the option. */
+            continue;
         }
-        slice_t next = handle_page(s, patterns, buf_slice(&reply), handler, arg);
+        slice_t next = handle_page(&scan, buf_slice(&reply));
         if (next.len == 0) {
             import_stop(s->report, CLI_FAILED, "SCAN failed: %s", import_describe_error(s, buf_slice(&reply), reason));
         }
@@ -264,4 +353,9 @@ void import_scan(struct import_server *s, const struct cli_list *patterns, impor
     }
     buf_fini(&reply);
     buf_fini(&cursor);
+}
+
+void import_scan(struct import_server *s, const struct cli_list *patterns, import_page_handler handler, void *arg)
+{
+    import_scan_strings(s, patterns, NULL, handler, arg);
 }

@@ -68,9 +68,10 @@ void import_report_unreadable_data(struct import *im)
                                SHOWN(libraries));
     }
     if (import_source_is_synaxis(im)) {
-        uint32_t empty = import_empty_databases(im, ARGS(WORD("LOCK.LIST")), "+OK\r\n*2\r\n$1\r\n0\r\n*0\r\n");
+        uint32_t empty =
+            import_empty_databases(im, &im->source, ARGS(WORD("LOCK.LIST")), "+OK\r\n*2\r\n$1\r\n0\r\n*0\r\n");
         report_left_out(im, "locks", empty, report_locks);
-        empty = import_empty_databases(im, ARGS(WORD("QUEUE.LIST"), WORD("NOSTREAMS")), "+OK\r\n*0\r\n");
+        empty = import_empty_databases(im, &im->source, ARGS(WORD("QUEUE.LIST"), WORD("NOSTREAMS")), "+OK\r\n*0\r\n");
         report_left_out(im, "topics", empty, report_topics);
     }
     import_check_left_out(&im->report);

@@ -29,7 +29,7 @@ struct import_server {
     /* What the server has turned out not to have. */
     bool lacks_field_expiry, lacks_memory_usage, lacks_database;
     bool has_xpending_all;
-    /* This is true if most of the keys that were read last were short strings. */
+    /* This is true if short strings are expected, as when most of the keys that were read last were such. */
     bool has_short_strings;
     /* Synaxis makes no cached copies for the reads of a transaction. This becomes false if the server refuses one. */
     bool reads_in_transactions;

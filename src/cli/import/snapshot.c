@@ -14,7 +14,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-enum { READ_BYTES = 256 * 1024, PAGE_KEYS = 2000, PAGE_BYTES = 1024 * 1024 };
+enum { READ_BYTES = 256 * 1024, PAGE_KEYS = 2000, PAGE_BYTES = 8 * 1024 * 1024 };
 
 static const char NOTHING_IMPORTED[] =
     "Nothing of it was imported; save the file again, or copy from the running server";

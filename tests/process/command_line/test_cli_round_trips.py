@@ -38,8 +38,10 @@ def read_pipeline(pid: int, connection: socket.socket) -> bytes:
 
 
 def round_trips(cluster: Cluster, *words: object, on_request: Callable[[bytes], None] = lambda _: None,
-                **streams: Any) -> list[bytes]:
-    """Runs a command through a relay, and returns the requests of each round trip."""
+                scans_values: bool = True, **streams: Any) -> list[bytes]:
+    """Runs a command through a relay, and returns the requests of each round trip.
+
+    Without `scans_values`, the node refuses SCAN with WITHVALUES, as one of an older release does."""
     port, trips = free_port(), []
     command = [BINARY, *map(str, words), '--nodes', f'127.0.0.1:{port}', '--timeout', '60s']
     with socket.create_server(('127.0.0.1', port)) as listener, subprocess.Popen(command, **streams) as process:
@@ -54,7 +56,7 @@ def round_trips(cluster: Cluster, *words: object, on_request: Callable[[bytes], 
                     elif requests := read_pipeline(process.pid, client):
                         trips.append(requests)
                         on_request(requests)
-                        node.sendall(requests)
+                        node.sendall(requests if scans_values else requests.replace(b'WITHVALUES', b'NOT-OPTION'))
                     else:
                         break
     assert process.returncode == 0
@@ -78,6 +80,30 @@ def test_a_shared_consumer_takes_batches_only_for_a_file() -> None:
         assert sum(saved) == 300 and sorted(map(int, path.read_text().split())) == list(range(300))
         trips = round_trips(cluster, *consume, 'pipe', '--count', 5, stdout=subprocess.PIPE)
         assert sum(b'QUEUE.CONSUME' in requests for requests in trips) == 5
+
+
+def test_a_consumer_takes_larger_batches_for_a_file_than_for_a_pipe() -> None:
+    def claims(group: str, out: Any) -> int:
+        trips = round_trips(cluster, 'queue', 'consume', 'orders', '--group', group, '--count', 1000, stdout=out)
+        return sum(b'QUEUE.CONSUME' in requests for requests in trips)
+
+    with one_node() as (cluster, client):
+        client.cmd('QUEUE.CREATE', 'orders', 'PARTITIONS', 1, 'MAXAGE', 600000)
+        pipeline(client, [('QUEUE.PUBLISH', 'orders', i) for i in range(1000)])
+        path = pathlib.Path(cluster.base, 'out')
+        with path.open('w') as out:
+            assert claims('file', out) < 10 <= claims('pipe', subprocess.DEVNULL)
+        assert path.read_text().split() == [str(i) for i in range(1000)]
+
+
+def test_import_does_not_visit_empty_databases() -> None:
+    with one_node() as (cluster, client):
+        path = pathlib.Path(cluster.base, 'out.rdb')
+        client.cmd('SET', 'key', 'value')
+        round_trips(cluster, 'export', path, stdout=subprocess.DEVNULL)
+        client.cmd('FLUSHALL')
+        assert len(round_trips(cluster, 'import', path, stdout=subprocess.DEVNULL)) < 16
+        assert client.cmd('GET', 'key') == 'value'
 
 
 def test_publish_sends_whole_batches() -> None:
@@ -121,19 +147,24 @@ def test_export_reads_thousands_of_strings_at_once() -> None:
             client.cmd('MSET', *(word for i in range(start, start + 1000) for word in (f'key:{i}', 'v' * 50)))
         path = pathlib.Path(cluster.base, 'out.rdb')
         trips = round_trips(cluster, 'export', path, stdout=subprocess.DEVNULL)
+        assert len(trips) <= 40 and not any(b'\r\nkey:' in requests for requests in trips)
+        assert '20000 copied' in run_import(str(path), other).stdout
+        content = path.read_bytes()
+        trips = round_trips(cluster, 'export', path, scans_values=False, stdout=subprocess.DEVNULL)
         assert len(trips) <= 100 and sum(requests.count(b'\r\nkey:') for requests in trips) <= 20000 * 4.5
         assert sum(b'EXEC' in requests for requests in trips) > 10  # A transaction makes no cached copies.
-        assert '20000 copied' in run_import(str(path), other).stdout
+        assert len(path.read_bytes()) == len(content)
 
 
-def check_other_values_among_short_strings(sharded: bool) -> None:
-    """The keys of database 0 make the export expect short strings in database 9."""
+def check_other_values_among_short_strings(sharded: bool, scans_values: bool = False) -> None:
+    """Without `scans_values`, the keys of database 0 make the export expect short strings in database 9."""
     with one_node(sharded) as (cluster, client), one_node() as (other, copy):
         strings = {f'of {length}': 'x' * length for length in (0, 1, 1023, 1024, 1025)}
         pipeline(client, [*(('SET', i, i) for i in range(100)), ('SELECT', 9), ('RPUSH', 'list', 'item'),
                           *(('SET', key, value, 'EX', 3600) for key, value in strings.items())])
         path = pathlib.Path(cluster.base, 'out.rdb')
-        assert b'GETRANGE\r\n$4\r\nlist' in b''.join(round_trips(cluster, 'export', path, stdout=subprocess.DEVNULL))
+        trips = round_trips(cluster, 'export', path, scans_values=scans_values, stdout=subprocess.DEVNULL)
+        assert scans_values or b'GETRANGE\r\n$4\r\nlist' in b''.join(trips)
         run_import(str(path), other)
         assert copy.cmd('MGET', *range(100)) == [str(i) for i in range(100)]
         copy.cmd('SELECT', 9)
@@ -143,6 +174,10 @@ def check_other_values_among_short_strings(sharded: bool) -> None:
 
 def test_export_reads_other_values_among_short_strings() -> None:
     check_other_values_among_short_strings(sharded=False)
+
+
+def test_export_reads_the_values_that_scan_leaves_out() -> None:
+    check_other_values_among_short_strings(sharded=False, scans_values=True)
 
 
 def test_export_reads_short_strings_where_transactions_are_refused() -> None:

@@ -106,7 +106,7 @@ def test_a_redis_with_keys_is_changed_only_on_request():
 def test_writes_during_an_export_are_reported():
     with servers(env=PATIENT) as (redis, cluster, _, ours):
         path = pathlib.Path(cluster.base, 'out.rdb')
-        pipeline(ours, [('SELECT', 1), ('SET', 'trigger', 1), ('SELECT', 0)])
+        pipeline(ours, [('SELECT', 1), ('SADD', 'trigger', 1), ('SELECT', 0)])
         writes = [('MSET', 'changed', 2, 'created', 2), ('DEL', 'deleted'), ('EXPIRE', 'timed', HOUR)]
         # A server's TTL is corrected instead of reported, and a file's deleted keys are only counted.
         for target, also in ((redis, 'deleted'), (path, 'timed')):
