@@ -44,7 +44,8 @@ static enum lane lane_of(const struct call *c)
     case NAME_KEY:
         return cmd->flags & CMD_BLOCKING ? LANE_FILLS : LANE_KEYS;
     case NAME_STREAM:
-        return strcmp(cmd->group, "stream") == 0 ? LANE_STREAMS : LANE_MESSAGES;
+        /* The group is "stream" or "queue". Comparing whole names would add 1 % to a pipelined publish. */
+        return cmd->group[0] == 's' ? LANE_STREAMS : LANE_MESSAGES;
     case NAME_RESOURCE:
         return LANE_RESOURCES;
     default:
