@@ -100,6 +100,12 @@ def c_work(topic: str, count: int) -> None:
     c('queue_work', topic, ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)(handle), None, options)
 
 
+def c_schedule(topic: str, name: str) -> None:
+    # These are the words of struct synaxis_schedule_options, from `cron` to `every_ms`. The others are zero.
+    options = (ctypes.c_uint64 * 32)(0, 0, 3600000)
+    c_library()[0].synaxis_schedule_stop(c('queue_schedule', topic, name, options, ...))
+
+
 def work(run: Callable[..., Any], count: int, action: Callable[[Any], Any] = lambda _: None) -> Any:
     """Runs a queue's worker with a slot for each message, until it has handled them all."""
     stop: Any = asyncio.Event() if INTERFACE == 'asyncio' else threading.Event()
@@ -127,10 +133,13 @@ async def load(_: str) -> str:
 
 def run_resp(calls: list[tuple[str, Scope]], connection: resp.Client) -> None:
     commands = [command.split() for call, scope in calls for command in call.format_map(scope).split(';')]
-    begin(os.getpid())
-    with ThreadPoolExecutor(1) as sender:
+    channels = [command[1] for command in commands if command[0] == 'PUBLISH']
+    with resp.Client(int(RESP_PORT), timeout=60) as subscriber, ThreadPoolExecutor(1) as sender:
+        if channels:
+            subscriber.cmd('SUBSCRIBE', channels[0])
+        begin(os.getpid())
         sender.submit(connection.send, b''.join(resp.encode(*command) for command in commands))
-        replies = [connection.read() for _ in commands]
+        replies = [connection.read() for _ in commands] + [subscriber.read() for _ in channels]
     for reply in replies:
         check(reply)
 

@@ -142,6 +142,14 @@ class Bench:
         self.leader = int(self.pipeline([['CLUSTER.GROUPS']])[0][0]['leader'][1:])
         return self.leader != before
 
+    def store_schedules(self, topic: str, names: Sequence[str]) -> None:
+        """Replaces the topic's schedules by hourly ones with these names."""
+        store, script = f'{topic}:schedules{{{topic}}}', (ROOT / 'share/schedule.lua').read_bytes()
+        with contextlib.suppress(resp.RespError):  # The first call finds no store.
+            self.pipeline([('QUEUE.DELETE', store)])
+        self.pipeline([('QUEUE.CREATE', store, 'PARTITIONS', 1, 'MAXAGE', 0, 'RETENTION', 0)])
+        self.pipeline([('EVAL', script, 2, store, topic, 'define', name, 3600000, '', 'UTC', 'x', 0) for name in names])
+
     def prepare(self, row: Row, topic: str, count: int, size: int) -> dict[str, Any]:
         """Stores what a row is given, and returns the request for its client."""
         keys, value = [f'k{next(self.serial)}' for _ in range(count)], 'v' * size
@@ -150,6 +158,10 @@ class Bench:
         self.pipeline([['FLUSHDB'], ['QUEUE.PURGE', topic], ['QUEUE.CONSUME', *where, 'CONSUMER', 'c', 'SHARED']])
         if row.given == 'keys':
             self.pipeline([('SET', key, value) for key in keys])
+        elif row.given == 'leaders':
+            self.pipeline([('LOCK.ACQUIRE', key, 'EXCLUSIVE', 'TTL', 600000, 'META', value) for key in keys])
+        elif row.given in ('store', 'schedules'):
+            self.store_schedules(topic, keys if row.given == 'schedules' else [])
         elif row.given != '-':
             options = ['OUTCOME', 600000] if row.given == 'done' or group == 'tasks' else []
             options += ['DELAY', 600000] if row.given == 'delayed' else []
