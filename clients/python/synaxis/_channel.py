@@ -31,8 +31,9 @@ _UNROUTED_COMMANDS = frozenset(b"""
     ZREMRANGEBYSCORE ZREVRANGE ZREVRANK ZSCORE GEOADD GEOSEARCH PFADD PFCOUNT XACK XADD XDEL XLEN XTRIM EVAL EVALSHA""".split())
 # Tasks share a connection for each of these commands, because the server runs their repetitions concurrently.
 _SHARED_COMMANDS = _UNROUTED_COMMANDS.union(b"""
-    GET MGET SET DEL DELEX LOCK.ACQUIRE LOCK.RELEASE CACHE.LEASE QUEUE.PUBLISH QUEUE.PUBLISHBATCH QUEUE.ACK QUEUE.NACK QUEUE.EXTEND
-    QUEUE.CANCEL QUEUE.PROMOTE QUEUE.DESCRIBE QUEUE.STATE QUEUE.LAG QUEUE.INFO QUEUE.GROUPS QUEUE.SCAN QUEUE.DLQ""".split())
+    GET MGET SET DEL DELEX LOCK.ACQUIRE LOCK.RELEASE LOCK.OBSERVE CACHE.LEASE QUEUE.PUBLISH QUEUE.PUBLISHBATCH QUEUE.ACK QUEUE.NACK
+    QUEUE.EXTEND QUEUE.CANCEL QUEUE.PROMOTE QUEUE.REDRIVE QUEUE.DISCARD QUEUE.DESCRIBE QUEUE.STATE QUEUE.LAG QUEUE.INFO QUEUE.GROUPS
+    QUEUE.SCAN QUEUE.DLQ""".split())
 
 
 class Kind(enum.Enum):
@@ -189,6 +190,10 @@ class _Request:
             return False
         if self._name == b'CACHE.LEASE':
             return len(self._commands[0]) == 2  # With options, it may be a wait or a renewal.
+        if self._name in (b'QUEUE.REDRIVE', b'QUEUE.DISCARD'):
+            return b'\r\nID\r\n' in self._pieces[0]  # Without IDs, it works through all dead letters.
+        if self._name == b'LOCK.OBSERVE' and len(self._commands[0]) > 2:
+            return False  # With CHANGED, it may block.
         if self._service != 'locks':
             return True
         if self._group is None and hash_tag(encode(self._commands[0][1])):

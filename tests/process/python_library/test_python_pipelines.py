@@ -43,7 +43,8 @@ async def test_queries_and_commands_share_a_connection_unless_they_may_block(nod
     async with synaxis.asyncio.connect(addresses(relay)) as client:
         mail = client.queue('mail')
         await admin.command('QUEUE.CONSUME', 'mail', 'GROUP', 'workers', 'CONSUMER', 'one')
-        for call in (lambda: mail.state(id), mail.counts, mail.dead_letters,
+        for call in (lambda: mail.state(id), mail.counts, mail.dead_letters, client.election('boss').leader,
+                     lambda: mail.redrive([id]), lambda: mail.discard_dead_letters([id]),
                      lambda: client.command('incr', 'count'), lambda: client.command('EVAL', 'return 1', 1, 'count')):
             await asyncio.gather(*(call() for _ in range(50)))
         assert [command[0] for command in relay.commands].count(b'HELLO') == 2  # One is the login, and one is from connect().
