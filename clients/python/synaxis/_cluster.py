@@ -42,7 +42,8 @@ FIRST_SURVEY_DELAY = 1.0  # A client that lives for less than this never asks wh
 SURVEY_INTERVAL = 2.0
 SURVEY_INTERVAL_MAX = 60.0  # This applies if the client has no choice of leaders.
 AVOID_TIME = 5.0  # how long a node that has failed is not used as a leader
-HANDSHAKES_MAX = 4  # how many connections to one node the callers of Node.acquire() open at once
+HANDSHAKES_MAX = 64  # how many connections to one node the callers of Node.acquire() open at once
+TLS_HANDSHAKES_MAX = 4  # This replaces that limit where each handshake costs the node a signature.
 HANDSHAKE_TIME_MAX = 2.0  # An older handshake does not count, so that a few stalled ones do not hold up the rest.
 
 
@@ -221,7 +222,7 @@ class Node:
             if not waiter.connection:  # Ctrl-C may have interrupted an earlier call.
                 if len(self._idle) > waiter.reserved:
                     waiter.connection = self._idle.pop()
-                elif len(self._handshakes) < HANDSHAKES_MAX:
+                elif len(self._handshakes) < (TLS_HANDSHAKES_MAX if self.endpoint.tls else HANDSHAKES_MAX):
                     self._handshakes[waiter] = now() + HANDSHAKE_TIME_MAX
                 else:
                     return

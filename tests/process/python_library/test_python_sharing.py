@@ -41,6 +41,18 @@ def test_a_thousand_locks_share_a_thread_and_survive_a_failover():
         assert not notices and not any(lock.lost for lock in locks)
 
 
+def test_only_tls_limits_threads_to_four_handshakes_at_once():
+    for tls, expected in (None, 64), (mock.sentinel.context, 4):
+        runtime = synaxis._runtime.BlockingRuntime()
+        with mock.patch('synaxis._cluster.Dialer'):
+            node = synaxis._cluster.Node(mock.Mock(tls=tls), runtime)
+        node.begin_process()
+        node._waiters = {synaxis._cluster._Waiter(0, runtime.event()): None for _ in range(100)}
+        node._wake_waiters()
+        assert len(node._handshakes) == expected
+
+
+@mock.patch('synaxis._cluster.HANDSHAKES_MAX', 4)
 def test_threads_open_few_connections_at_once_and_take_freed_ones():
     with one_node() as (server, _), mock.patch('synaxis._cluster.HANDSHAKE_TIME_MAX', TTL), \
             mock.patch('synaxis._cluster.FIRST_SURVEY_DELAY', TTL), ThreadPoolExecutor(30) as pool:
