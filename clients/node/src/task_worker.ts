@@ -6,7 +6,7 @@ import { LastDeliveries } from './last_delivery';
 import { asFields, asNumber } from './protocol';
 import type { Queue } from './queue';
 import { request } from './request';
-import { type Schedule, ScheduleStore } from './schedule';
+import { type Schedule, type ScheduleOptions, ScheduleStore } from './schedule';
 import type { Application } from './task';
 import { queueName, TASK_GROUP, TOPIC_OPTIONS } from './task_options';
 import { Run } from './task_run';
@@ -104,14 +104,20 @@ export class Crew {
     const queue = await this.persist(() => this.app.queue(topic));
     if (!queue) return;
     await this.persist((signal) => this.check(topic, signal));
-    for (const [name, options] of (!this.options.untilEmpty && this.app.schedules.get(topic)) || []) {
-      const store = new ScheduleStore(this.cluster, topic, TOPIC_OPTIONS);
-      const schedule = await this.persist((signal) => store.start(name, { ...options, signal }));
-      if (!schedule) return;
-      this.schedules.push(schedule);
-      schedule.done.then(ignore, this.fail);
+    const store = new ScheduleStore(this.cluster, topic, TOPIC_OPTIONS);
+    const schedules = [...(!this.options.untilEmpty && this.app.schedules.get(topic)) || []];
+    // The first schedule goes alone, because it may have to create the store.
+    for (const part of [schedules.slice(0, 1), schedules.slice(1)]) {
+      await Promise.all(part.map(([name, options]) => this.define(store, name, options).catch(this.fail)));
     }
     if (!this.stopping.signal.aborted) await worker.run();
+  }
+
+  private async define(store: ScheduleStore, name: string, options: ScheduleOptions): Promise<void> {
+    const schedule = await this.persist((signal) => store.start(name, { ...options, signal }));
+    if (!schedule) return;
+    this.schedules.push(schedule);
+    schedule.done.then(ignore, this.fail);
   }
 
   /** Rejects if the cluster keeps no outcomes, and warns if the topic overrules the tasks' retries. */

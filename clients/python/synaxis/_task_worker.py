@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from ._tasks import Tasks
 
 START_PAUSE = 1.0
+DEFINING_MAX = 64  # the most schedules of a queue that are defined at once, each by a thread
 EMPTY_INTERVAL = 0.02
 
 
@@ -179,11 +180,17 @@ class Crew:
     async def _prepare(self, topic: str, with_schedules: bool) -> None:
         queue = self._app.queue(topic)
         self._check(topic)
-        for (its_topic, name), definition in self._app._schedules.items():
-            if with_schedules and its_topic == topic:
-                self._schedules.append(schedule := queue.schedule(self._app._schedule_name(topic, name), **definition))
-                if self._is_done:  # An interrupted run() may have stopped the others already.
-                    schedule.stop()
+
+        async def define(name: str) -> None:
+            schedule = queue.schedule(self._app._schedule_name(topic, name), **self._app._schedules[topic, name])
+            self._schedules.append(schedule)
+            if self._is_done:  # An interrupted run() may have stopped the others already.
+                schedule.stop()
+
+        names = [name for its_topic, name in self._app._schedules if with_schedules and its_topic == topic]
+        # The first schedule goes alone, because it may have to create the store.
+        for part in names[:1], *(names[at:at + DEFINING_MAX] for at in range(1, len(names), DEFINING_MAX)):
+            await self._app._cluster().runtime.for_each(part, define)
 
     def _check(self, topic: str) -> None:
         """Raises an error if the cluster keeps no outcomes, and warns if the topic overrules the tasks' retries."""

@@ -289,6 +289,10 @@ def test_many_jobs_take_few_round_trips_and_are_stored_once():
     run_cases('many')
 
 
+def test_a_worker_defines_its_further_schedules_concurrently():
+    run_cases('manySchedules')
+
+
 def test_a_long_job_resumes_and_tasks_can_be_tested_without_a_server():
     run_cases('resuming', 'withoutServer')
 

@@ -119,6 +119,24 @@ const cases = {
     assert.deepEqual([/cmd=queue.publish/i, /cmd=queue.describe/i].map((last) => clients.filter((line) => last.test(line)).length), [1, 1]);
   },
 
+  async manySchedules() {
+    const task = app.task('empty', () => {});
+    for (let number = 0; number < 20; number++) task.options({ every: LONG }).schedule(`s${number}`);
+    const { prototype } = createRequire(`${folder}/`)('ioredis').Redis;
+    const { sendCommand } = prototype;
+    let [unanswered, most] = [0, 0];
+    prototype.sendCommand = function (command) {
+      if (command.name === 'EVAL' && command.args.includes('define')) {
+        most = Math.max(most, ++unanswered);
+        command.promise.finally(() => unanswered--).catch(() => {});
+      }
+      return sendCommand.call(this, command);
+    };
+    const job = await task.enqueue();
+    await whileWorking(() => job.result());
+    assert.deepEqual([most, (await (await app.queue()).schedules()).length], [19, 20]);
+  },
+
   async contexts() {
     const tenant = new AsyncLocalStorage();
     const task = app.task('any', async (name, isLate) => {

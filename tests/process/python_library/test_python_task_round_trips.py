@@ -113,3 +113,18 @@ def test_a_worker_prepares_its_queues_concurrently():
         for command, stall in steps.items():
             with stall:
                 wait_for(f'50 of {command}', lambda: len(relay.sent(command)) == 50, PATIENCE)
+
+
+def test_a_worker_defines_its_further_schedules_concurrently():
+    with relayed() as (app, relay), contextlib.ExitStack() as worker:
+        for number in range(20):
+            app.remote('a', every=LONG).schedule(f's{number}')
+        first = relay.hold_reply('EVAL')
+        worker.enter_context(running(app))
+        first.wait()
+        with relay.stalling('EVAL'):
+            before = len(relay.sent('EVAL'))
+            first.deliver()
+            wait_for('the other definitions', lambda: sum('define' in sent for sent in relay.sent('EVAL')[before:]) == 19, PATIENCE)
+        wait_for('the worker to start', lambda: relay.sent('QUEUE.CONSUME'), PATIENCE)
+        assert len(app.queue().schedules()) == 20
