@@ -75,7 +75,7 @@ static void handle_quit(struct call *c)
 static void handle_reset(struct call *c)
 {
     apis_call(conn_reset, c->n, c->conn);
-    c->conn->no_evict = false;
+    c->conn->no_evict = c->conn->safe_multi = false;
     subscriptions_end(c->n, c->conn);
     list_remove(&c->conn->monitors);
     multi_state_reset(c->n, c->conn);
@@ -122,7 +122,7 @@ static void handle_hello(struct call *c)
         i = 2;
     }
     const slice_t *login = NULL, *name = NULL;
-    bool wants_routes = false;
+    bool wants_routes = false, wants_safe_multi = false;
     while (i < c->argc) {
         if (slice_ieq(c->argv[i], "AUTH") && i + 2 < c->argc) {
             login = &c->argv[i + 1];
@@ -132,6 +132,9 @@ static void handle_hello(struct call *c)
             i += 2;
         } else if (slice_ieq(c->argv[i], "ROUTES") && !c->conn->sentinel_only) {
             wants_routes = true;
+            i++;
+        } else if (slice_ieq(c->argv[i], "SAFEMULTI")) {
+            wants_safe_multi = true;
             i++;
         } else {
             call_error(c, "ERR", "Syntax error in HELLO option '%.*s'", shown_length(c->argv[i]),
@@ -160,6 +163,7 @@ static void handle_hello(struct call *c)
         return;
     }
     c->conn->proto = proto;
+    c->conn->safe_multi |= wants_safe_multi;
     (wants_routes ? hello_routes_reply : hello_reply)(c);
 }
 
@@ -167,7 +171,7 @@ static const struct command ROWS[] = {
     {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK | CMD_MANY_BYTES, handle_ping, "connection", "Returns PONG, or the message.", "[message]", "0.1.0", FEATURE_ENGINE, NO_NAMES, ping_command, TRAIT_SCRIPTS_ONLY},
     {"ECHO", 2, CMD_TXN_OK | CMD_FAST | CMD_MANY_BYTES, handle_echo, "connection", "Returns the message.", "message", "0.1.0", FEATURE_ENGINE, NO_NAMES, echo_command, TRAIT_SCRIPTS_ONLY},
     {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Selects the protocol version, and optionally authenticates and names the connection. With ROUTES, it returns the Raft groups of the database and those that this node leads.",
-     "[protover [AUTH username password] [SETNAME clientname] [ROUTES]]", "0.1.0", FEATURE_ENGINE, NO_NAMES},
+     "[protover [AUTH username password] [SETNAME clientname] [ROUTES] [SAFEMULTI]]", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"AUTH", -2, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"QUIT", -1, CMD_FAST | CMD_NO_AUTH | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_quit, "connection", "Closes the connection.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"RESET", 1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_reset, "connection", "Resets the connection to its initial state.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},

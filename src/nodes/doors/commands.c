@@ -324,6 +324,9 @@ bool command_execute(struct call *c)
             struct command_stats *stats = &n->doors->stats[conn->last_table_index];
             command_stats_part(stats, command_stats_subcommand(n, stats, c->argv, c->argc))->rejected++;
         }
+        if (reply.len > 0 && reply.ptr[0] == '-') {
+            multi_on_error(c);
+        }
         if (conn->subscriber != NULL && reply.len > 0 && reply.ptr[0] == '-') {
             subscriptions_drop_pending(n, conn);
         }

@@ -117,6 +117,47 @@ def test_nothing_runs_after_a_select_that_was_refused():
         assert retry(careful.cmd, 'SELECT', '1') == 'OK' and retry(careful.cmd, 'GET', 'k') is None
 
 
+def test_only_safemulti_changes_what_a_refused_multi_or_exec_leaves():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as admin, cluster.nodes[0].client() as client:
+        retry(admin.cmd, 'ACL', 'SETUSER', 'alice', 'on', '>secret', '~*', '+@all', '-multi')
+        client.cmd('HELLO', '2', 'SAFEMULTI', 'AUTH', 'alice', 'secret')
+        client.cmd('HELLO', '2', 'ROUTES')
+        expect_error('NOPERM', client.cmd, 'MULTI')
+        assert client.cmd('INCR', 'k') == 'QUEUED'
+        expect_error('EXECABORT', client.cmd, 'EXEC')
+        admin.cmd('ACL', 'SETUSER', 'alice', '+multi', '-exec')
+        assert (client.cmd('MULTI'), client.cmd('INCR', 'k')) == ('OK', 'QUEUED')
+        expect_error('NOPERM', client.cmd, 'EXEC')
+        assert client.cmd('GET', 'k') is None
+        admin.cmd('ACL', 'SETUSER', 'alice', '-multi')
+        client.cmd('RESET')
+        client.cmd('AUTH', 'alice', 'secret')
+        expect_error('NOPERM', client.cmd, 'MULTI')
+        assert client.cmd('INCR', 'k') == 1
+
+
+@traits(tier='extended')
+def test_safemulti_keeps_the_connection_after_a_multi_without_a_quorum():
+    def multi_is_refused():
+        try:
+            return (client.cmd('MULTI'), client.cmd('DISCARD')) != ('OK', 'OK')
+        except RespError as error:
+            return error.word in ('LOADING', 'NOQUORUM', 'NOREPLICAS')
+
+    with Cluster(3, env={'REQUEST_TIMEOUT': '300ms'}) as cluster:
+        node = cluster.nodes[0]
+        run(node, 'ACL', 'SETUSER', 'alice', 'on', '>secret', '~*', '+@all')
+        client = Client(node.resp, host=node.host, timeout=60)
+        retry(client.cmd, 'HELLO', '2', 'AUTH', 'alice', 'secret', 'SAFEMULTI')
+        for other in cluster.all[1:]:
+            other.kill()
+        wait_for('the access rules to lapse', multi_is_refused, 60)
+        cluster.start()
+        assert retry(client.cmd, 'SET', 'k', 'v') == 'QUEUED'
+        expect_error('EXECABORT LOADING NOQUORUM NOREPLICAS', client.cmd, 'EXEC')
+        assert retry(client.cmd, 'GET', 'k') is None
+
+
 def is_refused(node, user):
     try:
         with Client(node.resp, host=node.host, timeout=60) as client:

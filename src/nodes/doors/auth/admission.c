@@ -37,10 +37,13 @@ static bool login_user(const struct call *c, slice_t *user)
         return true;
     }
     bool found = false;
-    for (uint32_t i = 2; is_command(c, "HELLO") && i + 1 < c->argc; i += 2) {
+    for (uint32_t i = 2; is_command(c, "HELLO") && i + 1 < c->argc; i++) {
         if (slice_ieq(c->argv[i], "AUTH")) {
             found = true;
-            *user = c->argv[++i];
+            *user = c->argv[i + 1];
+            i += 2;
+        } else if (slice_ieq(c->argv[i], "SETNAME")) {
+            i++;
         }
     }
     return found;
@@ -55,6 +58,9 @@ static uint8_t state_set_by(const struct call *c)
     }
     if (c->conn->multi) {
         return 0; /* The command is only queued, and a refusal aborts the whole transaction. */
+    }
+    if (c->conn->safe_multi && is_command(c, "MULTI")) {
+        return 0; /* Even a refused MULTI opens a transaction. */
     }
     return (login_user(c, &user) ? UNMET_LOGIN : 0) | (is_command(c, "HELLO") && c->argc > 1 ? UNMET_PROTOCOL : 0) |
            (is_command(c, "SELECT") ? UNMET_DATABASE : 0) |

@@ -294,6 +294,18 @@ static void handle_exec(struct call *c)
     }
 }
 
+void multi_on_error(struct call *c)
+{
+    if (!c->conn->safe_multi || c->cmd == NULL) {
+        return;
+    }
+    if (c->cmd->fn == handle_multi) {
+        c->conn->multi = c->conn->multi_refused = true;
+    } else if (c->cmd->fn == handle_exec) {
+        multi_state_reset(c->n, c->conn);
+    }
+}
+
 bool multi_exec_may_overlap(const struct call *c)
 {
     const struct multi_state *m = c->conn->multi_state;

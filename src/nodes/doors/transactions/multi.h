@@ -63,6 +63,10 @@ bool multi_state_add(struct call *c, struct multi_state *m);
  * returns true. Returns false if the command must run now. */
 bool multi_add_command(struct call *c);
 
+/* Must be called when a command has got an immediate error. After HELLO with SAFEMULTI, a refused MULTI then opens a
+ * transaction that will abort, and a refused EXEC ends its transaction, so that a client can pipeline transactions. */
+void multi_on_error(struct call *c);
+
 /* Returns true if the keys of this WATCH would not fit into the connection's transaction. */
 bool multi_watch_is_full(const struct call *c);
 
