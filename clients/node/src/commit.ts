@@ -1,6 +1,7 @@
 /** Sends the transactions that depend on a receipt, and describes their failures. */
 import type { Cluster } from './cluster';
 import { hasCode, RefusedError, SynaxisError } from './errors';
+import { laneForCommit } from './lane';
 import { type Argument, asList, type Reply } from './protocol';
 import { exchange, type Link, transact } from './request';
 
@@ -19,8 +20,8 @@ export const hashTag = (name: string): string | undefined => /^[^{]*(\{[^}]+\})/
 /**
  * Executes commands, and then an acknowledgement. If its receipt is stale, the transaction has no effect.
  *
- * `onSent` is called whenever MULTI is written. Its reply needs no flush, so the rest is normally written before a
- * QUEUE.CONSUME that starts at the same time returns.
+ * `onSent` is called whenever MULTI is written. The rest goes with it, or follows a reply that needs no flush, so it is
+ * normally written before a QUEUE.CONSUME that starts at the same time returns.
  */
 export async function commitWith(
   cluster: Cluster, commands: Argument[][], settlement: Argument[], onSent?: () => void,
@@ -30,7 +31,7 @@ export async function commitWith(
     onSent?.();
     return replies;
   };
-  const options = { lane: 'exclusive', outlivesClient: true } as const;
+  const options = { lane: laneForCommit(commands, settlement), outlivesClient: true } as const;
   return asList(await exchange(cluster, 'idempotent', settlement, options, attempt));
 }
 

@@ -78,6 +78,8 @@ export class Connection {
   isReady = false;
   /** A retired connection gets no new users, and is closed when the last one has left. */
   isRetired = false;
+  /** The node has accepted SAFEMULTI, so commands need not wait for the reply to MULTI. */
+  hasSafeMulti = false;
   receivedAt = -Infinity;
   /** How long the handshake and the login have taken. */
   loginTime = Infinity;
@@ -185,7 +187,12 @@ export class Connection {
     this.redis = redisOn(stream).on('error', (error) => this.close(error));
     await this.redis.connect();
     stream.on('data', () => (this.receivedAt = now()));
-    for (const command of this.endpoint.login()) checked((await this.send([command]))[0]);
+    const [hello = [], ...rest] = this.endpoint.login();
+    const [reply] = await this.send([[...hello, 'SAFEMULTI']]);
+    // A node of release 0.10.0 does not know the option.
+    this.hasSafeMulti = !(reply instanceof Error && reply.message.includes('SAFEMULTI'));
+    checked(this.hasSafeMulti ? reply : (await this.send([hello]))[0]);
+    for (const command of rest) checked((await this.send([command]))[0]);
   }
 
   /** Closes the connection, and returns the first reason for which that was done. */

@@ -24,9 +24,11 @@ export class Node {
   failedAt = -Infinity;
   /** This is the shortest time that a login has taken. */
   loginTime = Infinity;
+  /** This describes the connection that was last used. */
+  hasSafeMulti = false;
   private asksRole = false;
   private readonly resolver: Resolver;
-  private readonly lanes = new Map<Lane | number, Connection>(); // Those of `messages` are numbered.
+  private readonly lanes = new Map<Lane | number, Connection>(); // Those of `messages` and `commits` are numbered.
   private readonly idle: Connection[] = [];
   /** After a failover, the logins of a thousand waiters must not hold up renewals and health checks. */
   private readonly opening = new Limiter(OPENING_MAX);
@@ -39,10 +41,11 @@ export class Node {
   /** Returns a connection, which may not be ready yet. The caller must put() it back. */
   take(lane: Lane): Connection {
     while (this.idle.at(-1)?.isRetired) this.idle.pop();
-    const key = lane === 'messages' ? this.leastBusy() : lane;
+    const key = lane === 'messages' ? this.leastBusy(0) : lane === 'commits' ? this.leastBusy(POOL_SIZE) : lane;
     let connection = isPooled(lane) ? this.idle.pop() : this.lanes.get(key);
     if (!connection || connection.isRetired) {
-      connection = new Connection(this.endpoint, this.resolver, isPooled(lane) ? this.opening : undefined);
+      const takesTurns = isPooled(lane) || (lane === 'commits' && this.endpoint.tls);
+      connection = new Connection(this.endpoint, this.resolver, takesTurns ? this.opening : undefined);
       if (!isPooled(lane)) this.lanes.set(key, connection);
     }
     connection.addUser();
@@ -50,13 +53,14 @@ export class Node {
     return connection;
   }
 
-  private leastBusy(): number {
-    const loads = Array.from({ length: POOL_SIZE }, (_, key) => this.lanes.get(key)?.users ?? 0);
-    return loads.indexOf(Math.min(...loads));
+  private leastBusy(first: number): number {
+    const loads = Array.from({ length: POOL_SIZE }, (_, index) => this.lanes.get(first + index)?.users ?? 0);
+    return first + loads.indexOf(Math.min(...loads));
   }
 
   put(lane: Lane, connection: Connection): void {
     this.loginTime = Math.min(this.loginTime, connection.loginTime);
+    if (connection.isReady) this.hasSafeMulti = connection.hasSafeMulti;
     connection.removeUser();
     if (isPooled(lane) && !connection.isRetired) {
       if (connection.isReady && this.idle.length < POOL_SIZE) this.idle.push(connection);

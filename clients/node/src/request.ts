@@ -52,6 +52,8 @@ export interface Link {
   notePartialEffect(): void;
   /** An earlier attempt may have been executed. */
   readonly inDoubt: boolean;
+  /** A refused MULTI makes its transaction abort, and EXEC always ends the transaction. */
+  readonly hasSafeMulti: boolean;
 }
 
 /** Returns the reply to a command, or throws its error. */
@@ -76,16 +78,22 @@ export function exchange<T>(
   return options.lane === 'upkeep' ? trackUpkeep(result) : result;
 }
 
-/** Runs commands in a transaction on the `exclusive` lane. Returns their replies, or null if `watched` has changed. */
+/**
+ * Runs commands in a transaction on the `exclusive` or `commits` lane. Returns their replies, or null if `watched` has
+ * changed.
+ */
 export async function transact(link: Link, commands: Argument[][], watched?: Argument): Promise<Reply> {
-  // The commands wait for the reply to MULTI. If it were refused, they would be executed one by one.
+  // In capitals, a node could take this client for phpredis, and report an error as each command's result.
+  const run = async (head: Argument[][]): Promise<Reply> =>
+    (await link.send([...head, ...commands, ['exec']])).map(checked).at(-1) ?? null;
+  if (link.hasSafeMulti && watched === undefined) return await run([['MULTI']]);
+  // The commands wait for these replies, or a refusal would let them run unguarded.
   const opened = await link.prepare(watched === undefined ? [['MULTI']] : [['WATCH', watched], ['MULTI']]);
   try {
     opened.forEach(checked);
-    // In capitals, a node could take this client for phpredis, and report an error as each command's result.
-    return (await link.send([...commands, ['exec']])).map(checked).at(-1) ?? null;
+    return await run([]);
   } catch (error) {
-    if (!opened.every((reply) => reply instanceof Error)) link.discard();
+    if (link.hasSafeMulti || !opened.every((reply) => reply instanceof Error)) link.discard();
     throw error;
   }
 }
@@ -118,15 +126,19 @@ class Attempts {
 
   async run<T>(attempt: (link: Link) => Promise<T>): Promise<T> {
     const { router, exclusiveLane } = this.cluster;
-    const lane = this.options.lane === 'fitting' ? laneFor(this.route) : this.options.lane ?? 'shared';
-    const isPaced = lane !== 'upkeep' && !isPooled(lane);
+    let lane = this.options.lane === 'fitting' ? laneFor(this.route) : this.options.lane ?? 'shared';
+    const isPaced = lane !== 'upkeep' && lane !== 'commits' && !isPooled(lane);
     if (isPaced) expectReply();
     router.refresh(this.began);
-    const turn = lane === 'exclusive' ? exclusiveLane.enter() : undefined;
+    let turn = lane === 'exclusive' ? exclusiveLane.enter() : undefined;
     try {
       const admitted = lane === 'shared' ? router.drained : turn?.admitted;
       if (admitted) await this.waitForTurn(admitted);
       for (let count = 1; ; count++) {
+        if (lane === 'commits' && !router.nodeFor(this.route).hasSafeMulti) {
+          [lane, turn] = ['exclusive', exclusiveLane.enter()];
+          await this.waitForTurn(turn.admitted);
+        }
         const node = router.nodeFor(this.route);
         try {
           return await this.tryAt(node, lane, lane === 'shared' && count === 1, attempt);
@@ -172,6 +184,10 @@ class Attempts {
       this.isConnecting = !connection.isReady;
       if (this.isConnecting) await this.waitFor(connection.ready, node, connection, now());
       this.isConnecting = false;
+      if (lane === 'commits' && !connection.hasSafeMulti) {
+        connection.retire();
+        throw new LinkError(`${node.endpoint.label}: the node no longer accepts pipelined transactions`);
+      }
       return await attempt({
         prepare: (commands) => this.send(node, connection, commands),
         send: (commands) => {
@@ -181,6 +197,7 @@ class Attempts {
         discard: () => connection.retire(),
         notePartialEffect: () => (this.maybeExecuted = true),
         inDoubt: this.maybeExecuted,
+        hasSafeMulti: connection.hasSafeMulti,
       });
     } finally {
       if (isOrdered) router.endOrdered();

@@ -34,6 +34,10 @@ _SHARED_COMMANDS = _UNROUTED_COMMANDS.union(b"""
     GET MGET SET DEL DELEX LOCK.ACQUIRE LOCK.RELEASE LOCK.OBSERVE CACHE.LEASE QUEUE.PUBLISH QUEUE.PUBLISHBATCH QUEUE.ACK QUEUE.NACK
     QUEUE.EXTEND QUEUE.CANCEL QUEUE.PROMOTE QUEUE.REDRIVE QUEUE.DISCARD QUEUE.DESCRIBE QUEUE.STATE QUEUE.LAG QUEUE.INFO QUEUE.GROUPS
     QUEUE.SCAN QUEUE.DLQ""".split())
+# A script may be slow, so a commit that has one keeps a connection to itself.
+_SHARED_IN_COMMIT = _SHARED_COMMANDS - {b'EVAL', b'EVALSHA'}
+# With EXEC in capitals, a node could take this client for phpredis, and report an error as each command's result.
+_MULTI, _EXEC = pack([[b'MULTI']])[0], pack([[b'exec']])[0]
 
 
 class Kind(enum.Enum):
@@ -142,6 +146,11 @@ def _without_transient(replies: list[Any]) -> list[Any]:
     return replies
 
 
+def _results(replies: list[Any]) -> Any:
+    """Returns the reply to EXEC, or raises the first error among the replies to a transaction's commands."""
+    return [checked(reply) for reply in replies][-1]
+
+
 class _Request:
     """The attempts to execute one command or transaction."""
     waiting_since: float
@@ -184,6 +193,8 @@ class _Request:
         """Returns True if the request is unlikely to delay those behind it on a connection."""
         if self._name not in _SHARED_COMMANDS or self._size > CHUNK_BYTES:
             return False
+        if self._kind is Kind.TRANSACTION:
+            return self._name == b'QUEUE.ACK' and all(encode(one[0]).upper() in _SHARED_IN_COMMIT for one in self._commands)
         if self._kind is Kind.PIPELINE and self._name == b'QUEUE.PUBLISH':
             return all(self._cluster.group('topics', command[1]) == self._group for command in self._commands)
         if self._kind not in _SINGLE_KINDS:
@@ -220,8 +231,14 @@ class _Request:
             attempts += 1
             self._node = node = cluster.leaders.get(self._group, cluster.current)
             self.sent = False
+            if self._is_shared and self._kind is Kind.TRANSACTION and not node.has_safe_multi:
+                self._is_shared = False
+                return await self._run_in_turn()
             try:
-                if self._is_shared:
+                if self._is_shared and self._kind is Kind.TRANSACTION:
+                    whole, count = b''.join([_MULTI, *self._pieces, _EXEC]), len(self._commands) + 2
+                    reply = _results(await Pipeline.for_commit(node, channel.reserved()).call(self, [whole], count))
+                elif self._is_shared:
                     packed = self._pieces if self._kind in _SINGLE_KINDS else [b''.join(pack([one])) for one in self._commands]
                     replies = await self._pipeline().call(self, packed)
                     reply = replies[0] if self._kind in _SINGLE_KINDS else _without_transient(replies)
@@ -314,19 +331,20 @@ class _Request:
             raise
 
     async def _transaction(self, *preamble: Command) -> list[Any] | None:
-        """Returns the reply to EXEC. The commands follow the reply to MULTI, or a refusal would let them run alone."""
+        """Returns the reply to EXEC."""
         connection = await self._connect()
         is_clean = False  # The connection is neither watching nor inside MULTI.
         try:
-            replies = await connection.exchange(pack([*preamble, [b'MULTI']]), len(preamble) + 1, self.on_stall)
-            is_clean = all(isinstance(reply, Error) for reply in replies)
-            for reply in replies:
-                checked(reply)
+            pieces, count = [*self._pieces], len(self._commands) + 1
+            if connection.has_safe_multi and not preamble:
+                pieces[0], count = _MULTI + pieces[0], count + 1
+            else:  # The commands wait for these replies, or a refusal would let them run unguarded.
+                replies = await connection.exchange(pack([*preamble, [b'MULTI']]), len(preamble) + 1, self.on_stall)
+                is_clean = not connection.has_safe_multi and all(isinstance(reply, Error) for reply in replies)
+                _results(replies)
+            pieces[-1] += _EXEC
             self.sent = True
-            # In capitals, a node could take this client for phpredis, and report an error as each command's result.
-            pieces = [*self._pieces[:-1], self._pieces[-1] + pack([[b'exec']])[0]]
-            replies = await connection.exchange(pieces, len(self._commands) + 1, self.on_stall)
-            results: list[Any] | None = [checked(reply) for reply in replies][-1]
+            results: list[Any] | None = _results(await connection.exchange(pieces, count, self.on_stall))
             is_clean = True
             return results
         finally:

@@ -82,6 +82,7 @@ class Node:
         self._runtime = runtime
         self._dialer = Dialer(endpoint.address, runtime)
         self._asks_role = False
+        self.has_safe_multi = False  # This describes the latest connection.
         self._closed = False
 
     def begin_process(self) -> None:
@@ -111,6 +112,7 @@ class Node:
         connection = Connection(self.endpoint, self._dialer, self._runtime)
         await connection.open(deadline, on_stall)
         self.logins += 1
+        self.has_safe_multi = connection.has_safe_multi
         self.connect_time = min(self.connect_time, now() - began)
         return connection
 

@@ -89,6 +89,7 @@ class Connection:
         self._tls: _Tls | None = None
         self._parser = Parser()
         self.replies = self._parser.replies  # The caller of receive() removes these.
+        self.has_safe_multi = False  # The node has accepted SAFEMULTI, so commands need not wait for the reply to MULTI.
 
     async def open(self, deadline: float, on_stall: OnStall) -> None:
         endpoint = self._endpoint
@@ -240,13 +241,16 @@ class Connection:
         hello = [b'HELLO', b'2']
         if endpoint.user or endpoint.password:
             hello += [b'AUTH', encode(endpoint.user or 'default'), encode(endpoint.password or '')]
-        if endpoint.client_name:
-            hello += [b'SETNAME', encode(endpoint.client_name)]
+        name = [b'SETNAME', encode(endpoint.client_name)] if endpoint.client_name else []
         try:
-            await self.call(hello, on_stall)
+            await self.call([*hello, b'SAFEMULTI', *name], on_stall)
+            self.has_safe_multi = True
         except RefusedError as error:
             if str(error).startswith('ERR max number of clients'):
                 raise UnavailableError(str(error), error.code) from None
-            raise
+            if 'SAFEMULTI' not in str(error):
+                raise
+        if not self.has_safe_multi:  # A node of release 0.10.0 does not know the option.
+            await self.call([*hello, *name], on_stall)
         if endpoint.database:
             await self.call([b'SELECT', encode(endpoint.database)], on_stall)

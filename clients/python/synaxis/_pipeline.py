@@ -4,9 +4,10 @@ Tasks share one pipelined connection for each node, Raft group and command, beca
 command but replies in order. The requests of one turn of the event loop are written together. An idle connection
 returns to the pool, so nothing stays registered with the event loop.
 
-- The commands that _channel.py lists share connections. Renewals, a worker's extensions, waits, transactions and
-  requests above 64 KiB do not.
+- The commands that _channel.py lists share connections. Renewals, a worker's extensions, waits and requests above
+  64 KiB do not.
 - After 0.5 s without a reply, new requests take another connection.
+- A handler's commit instead takes the least busy of 16 pipelines, because some layouts run transactions one at a time.
 - A cancelled request is not sent. If it was sent already, its reply is discarded. The connection is reset once nobody
   waits for its replies.
 - When a connection fails, only the requests that were written have an unknown outcome. Those are at most 1,024.
@@ -26,6 +27,7 @@ from ._time import TICK, now
 IN_FLIGHT_MAX = 1024  # The server would make further commands of the connection wait.
 WRITE_BYTES_MAX = 1 << 18
 STALL_TIME = 0.5  # After this long without a reply, new requests take another connection.
+COMMIT_PIPELINES = 16
 CHECKS_PER_SECOND = 50_000  # This keeps the checks of a huge backlog from occupying the event loop.
 
 
@@ -38,7 +40,8 @@ class Attempt(Protocol):
         """Ends the request's wait by raising an exception, like OnStall."""
 
 
-_Entry: TypeAlias = tuple[asyncio.Future[Any], Attempt, bytes]
+# An entry's bytes are sent whole or not at all, and its future gets the given number of replies.
+_Entry: TypeAlias = tuple[asyncio.Future[list[Any]], Attempt, bytes, int]
 
 
 class Pipeline:
@@ -53,6 +56,7 @@ class Pipeline:
         self._node = node
         self._key = key
         self._reserved = reserved
+        self._has_commits = False
         self._connection: Connection | None = None
         self._descriptor = -1
         self._opening: asyncio.Task[Connection] | None = None
@@ -72,20 +76,28 @@ class Pipeline:
             pipeline = node.pipelines[key] = Pipeline(node, key, reserved)
         return pipeline
 
-    async def call(self, attempt: Attempt, commands: Sequence[bytes]) -> list[Any]:
-        """Returns the replies to packed commands, which may be error replies."""
-        entries = [(self._loop.create_future(), attempt, command) for command in commands]
+    @staticmethod
+    def for_commit(node: Node, reserved: int) -> 'Pipeline':
+        """Returns the least busy of the node's pipelines for transactions."""
+        loads = [pipeline._callers if (pipeline := node.pipelines.get(key)) else 0 for key in range(COMMIT_PIPELINES)]
+        pipeline = Pipeline.at(node, loads.index(min(loads)), reserved)
+        pipeline._has_commits = True
+        return pipeline
+
+    async def call(self, attempt: Attempt, commands: Sequence[bytes], replies_each: int = 1) -> list[Any]:
+        """Returns the replies to packed commands or transactions, which may be error replies."""
+        entries = [(self._loop.create_future(), attempt, command, replies_each) for command in commands]
         attempt.waiting_since = now()
         self._queued += entries
         self._flush_soon()
         self._callers += 1
         try:
-            return [await reply for reply, _, _ in entries]
+            return [value for reply, _, _, _ in entries for value in await reply]
         finally:
             self._callers -= 1
             if not self._callers and (self._in_flight or self._queued):
                 self._close()
-            for reply, _, _ in entries[1:]:
+            for reply, _, _, _ in entries[1:]:
                 reply.cancel()  # This also keeps asyncio from logging an exception that was not retrieved.
 
     def close_if_idle(self) -> None:
@@ -138,6 +150,8 @@ class Pipeline:
 
     def _attach(self, connection: Connection) -> None:
         self._connection, self._descriptor = connection, connection.socket.fileno()
+        if self._has_commits and not connection.has_safe_multi:
+            raise ConnectionError('the node no longer accepts pipelined transactions')
         self._loop.add_reader(self._descriptor, self._run, self._receive, connection)
         self._send(connection)
 
@@ -147,7 +161,7 @@ class Pipeline:
         while queued and not self._output and len(in_flight) < IN_FLIGHT_MAX:
             commands, size = [], 0
             while queued and size < WRITE_BYTES_MAX and len(in_flight) < IN_FLIGHT_MAX:
-                reply, attempt, command = entry = queued[0]
+                reply, attempt, command, _ = entry = queued[0]
                 if not reply.done():
                     attempt.sent, attempt.waiting_since = True, sent_at
                     in_flight.append(entry)
@@ -169,24 +183,26 @@ class Pipeline:
 
     def _receive(self, connection: Connection) -> None:
         connection.receive()
-        if len(connection.replies) > len(self._in_flight):
+        replies, in_flight, at = connection.replies, self._in_flight, 0
+        if len(replies) > len(in_flight) and len(replies) > sum(count for _, _, _, count in in_flight):
             raise ConnectionError('the node has sent more replies than it has received commands')
         self._received_at = now()
-        for value in connection.replies:
-            if not (reply := self._in_flight[0][0]).done():
-                reply.set_result(value)
-            self._in_flight.popleft()
-        connection.replies.clear()
+        while in_flight and (end := at + in_flight[0][3]) <= len(replies):
+            if not (reply := in_flight[0][0]).done():
+                reply.set_result(replies[at:end])
+            in_flight.popleft()
+            at = end
+        del replies[:at]
         self._flush_soon()  # This runs after the callers, so the pipeline stays open if they send again at once.
 
     def _check(self) -> None:
         """Lets each request that has waited for a while check its deadline, its stop event and its node."""
         entries, recently = [*self._in_flight, *self._queued], now() - TICK / 2
         self._timer = self._loop.call_later(max(TICK, len(entries) / CHECKS_PER_SECOND), self._check)
-        if now() >= self._received_at + STALL_TIME:
+        if now() >= self._received_at + STALL_TIME and not self._has_commits:
             self._retire()
         # A large reply that is arriving has no deadline, as on a connection of its own.
-        for reply, attempt, _ in entries[1:] if self._received_at > recently else entries:
+        for reply, attempt, _, _ in entries[1:] if self._received_at > recently else entries:
             if attempt.waiting_since < recently and not reply.done():
                 try:
                     attempt.on_stall(max(attempt.waiting_since, self._received_at))
@@ -205,7 +221,7 @@ class Pipeline:
     def _fail(self, error: BaseException) -> None:
         if connection := self._detach():
             error = connection.fail(error)
-        for reply, _, _ in (*self._in_flight, *self._queued):
+        for reply, _, _, _ in (*self._in_flight, *self._queued):
             if not reply.done():  # Each caller's exception needs a traceback of its own.
                 reply.set_exception(type(error)(str(error), error.code) if isinstance(error, Error) else error)
         self._close()

@@ -65,6 +65,10 @@ def test_concurrent_calls_share_a_connection_with_those_that_the_server_overlaps
     run_cases('sharedConnections', 'blockingCommands')
 
 
+def test_a_refused_commit_executes_nothing_and_harms_no_other_on_its_connection():
+    run_cases('sharedCommits')
+
+
 def test_concurrent_changes_of_messages_share_a_round_trip():
     run_cases('changesByIds')
 

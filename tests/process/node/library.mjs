@@ -377,6 +377,32 @@ const cases = {
     assert.deepEqual(warnings, []);
   },
 
+  async sharedCommits() {
+    // The first MULTI and the second EXEC are refused, and later commits follow them on their connections.
+    const [queue, sockets, outcomes] = [client.queue('shared'), [], []];
+    let [execs, waiting] = [0, 0];
+    intercept('MULTI', (command, socket, proceed) => {
+      if (sockets.push(socket) === 1) command.args.push('surplus');
+      return proceed();
+    });
+    intercept('exec', (command, socket, proceed) => {
+      if (++execs === 2) command.args.push('surplus');
+      return proceed();
+    });
+    await queue.create({ maxDeliveries: 1 });
+    await queue.publishBatch(times(200, String));
+    let begin;
+    const together = new Promise((resolve) => (begin = resolve));
+    await workUntil(queue, { concurrency: 200 }, async (message) => {
+      if (++waiting === 200) begin();
+      await together;
+      outcomes.push(await message.commit(['INCR', 'shared-count']).catch((error) => error));
+    }, () => outcomes.length >= 200);
+    assert.equal(outcomes.filter((outcome) => outcome instanceof Error).length, 2);
+    assert.equal(String(await client.cache.get('shared-count')), '198');
+    assert.ok(new Set(sockets).size <= 64 && sockets.lastIndexOf(sockets[0]) > 0);
+  },
+
   async refusedWaiter() {
     await client.command(['ACL', 'SETUSER', 'narrow', 'on', '>secret', '+@all', '~allowed']);
     const narrow = await connect(address, { user: 'narrow', password: 'secret', timeout: 100_000 });

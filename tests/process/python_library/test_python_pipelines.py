@@ -7,7 +7,7 @@ from unittest import mock
 from harness import Cluster
 from python_library.test_python_asyncio import until, with_client
 from support.pki import Pki
-from support.python_client_help import LONG, Relay, addresses, ask, one_node, raises, synaxis
+from support.python_client_help import LONG, Relay, addresses, ask, in_background, one_node, raises, synaxis
 
 
 def start(*coroutines):
@@ -165,3 +165,67 @@ def test_tls_with_more_data_than_the_socket_accepts():
         node.env.update(TLS_CERT=pki.crt('n1'), TLS_KEY=pki.key('n1'), TLS_CA=pki.crt('ca'))
         node.start()
         asyncio.run(main())
+
+
+async def commit_all(queue, count, before):
+    """Takes that many messages, commits them concurrently with the commands from before(), and returns the outcomes."""
+    messages, stop = [], asyncio.Event()
+
+    async def handler(message):
+        messages.append(message)
+        await stop.wait()
+
+    await queue.publish_batch(range(count))
+    worker, = start(queue.work(handler, concurrency=count, visibility=LONG, stop=stop))
+    await until(lambda: len(messages) == count)
+    try:
+        commits = [message.commit(*commands) for message, commands in zip(messages, before())]
+        return await asyncio.gather(*commits, return_exceptions=True)
+    finally:
+        stop.set()
+        await worker
+
+
+@mock.patch('synaxis._pipeline.COMMIT_PIPELINES', 1)
+@with_client
+async def test_a_refused_commit_executes_nothing_and_harms_no_other_on_its_connection(node, admin):
+    for rule in '-multi', '-exec', '-decr':
+        await admin.command('ACL', 'SETUSER', 'ann', 'on', '>secret', '~*', '+@all')
+        relay = Relay(node)
+
+        def transactions(rule=rule, relay=relay):
+            with node.client() as other:
+                other.cmd('ACL', 'SETUSER', 'ann', rule)
+                held = relay.hold('exec')  # The relay passes on one command at a time, so only the first commit is refused.
+            in_background(allow_again, held)
+            return [[('INCR', rule), ('DECR', 'other')], [('INCR', rule)], [('INCR', rule)]]
+
+        def allow_again(held):
+            held.wait()
+            with node.client() as other:
+                other.cmd('ACL', 'SETUSER', 'ann', '+@all')
+            held.deliver()
+
+        async with synaxis.asyncio.connect(addresses(relay), user='ann', password='secret') as client:
+            refused, *others = await commit_all(client.queue(rule), 3, transactions)
+        assert isinstance(refused, synaxis.DeniedError) and others == [[1], [2]], (rule, refused, others)
+    assert await admin.cache.get('other') is None
+
+
+@mock.patch('synaxis._pipeline.COMMIT_PIPELINES', 1)
+@with_client
+async def test_commits_are_resent_when_their_connection_breaks(node, _):
+    relay = Relay(node)
+    relay.hold('exec').lose()
+    async with synaxis.asyncio.connect(addresses(relay)) as client:
+        lost, *others = await commit_all(client.queue('mail'), 3, lambda: [[('INCR', 'count')]] * 3)
+    assert isinstance(lost, synaxis.UnknownOutcomeError) and sorted(others) == [[2], [3]], (lost, others)
+
+
+@mock.patch('synaxis._pipeline.COMMIT_PIPELINES', 1)
+@with_client
+async def test_a_large_commit_or_a_script_does_not_share_a_connection(node, client):
+    commits = [[('INCR', 'count')], [('SET', 'large', bytes(1 << 17))], [('EVAL', 'return 7', 0)], [('INCR', 'count')]]
+    with mock.patch('synaxis._channel.Pipeline.for_commit', wraps=synaxis._pipeline.Pipeline.for_commit) as shared:
+        assert await commit_all(client.queue('mail'), 4, lambda: commits) == [[1], [b'OK'], [7], [2]]
+    assert shared.call_count == 2
