@@ -132,6 +132,26 @@ def test_identical_requests_for_messages_share_claims():
         wait_for('a pipeline without other entries', takes_few_commits)
 
 
+def test_pipelined_requests_for_messages_wait_for_a_client_that_does_not_read():
+    consume, count = ('QUEUE.CONSUME', *GROUP, 'SHARED', 'CONSUMER'), 40
+    with Cluster(1, CALM) as cluster, cluster.nodes[0].client(timeout=60) as slow, cluster.nodes[0].client(timeout=60) as other:
+        wait_raised(cluster)
+        slow.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 256 * 1024)
+        retry(other.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', HOUR_MS)
+        for _ in range(10):  # The node now expects small replies.
+            retry(slow.cmd, *consume, 'slow')
+        for i in range(count):
+            other.cmd('QUEUE.PUBLISH', 'jobs', f'{i:<1000000}')
+        slow.send(encode(*consume, 'slow') * count)
+        wait_for('unread replies', lambda: re.search(r'omem=\d{7}', other.cmd('CLIENT', 'LIST')))
+        for _ in range(10 * count):  # Each commit would leave time for a further claim.
+            other.cmd('INCR', 'commits')
+        taken = int(as_map(wait_for('a message that is left', lambda: other.cmd(*consume, 'other'))[0])['payload'])
+        replies = [text(slow.read()) for _ in range(count)]
+        assert [int(as_map(reply[0])['payload']) for reply in replies[:-1]] == [i for i in range(count) if i != taken]
+        assert replies[-1] == []
+
+
 def test_a_retry_takes_over_its_wait_in_a_mixed_pipeline():
     with Cluster(1, CALM) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[0].client(timeout=60) as waiter:
         wait_raised(cluster)

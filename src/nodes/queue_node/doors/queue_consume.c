@@ -53,6 +53,14 @@ void consume_reply(struct node *n, struct consume *x, slice_t reply)
     }
 }
 
+struct deferred_call *consume_take_call(struct node *n, struct consume *x)
+{
+    struct deferred_call *k = x->deferred;
+    x->deferred = NULL;
+    consume_end(n, x);
+    return k;
+}
+
 void consume_topic_gone(struct node *n, struct consume *x)
 {
     /* The commands that repeat it run again too, so that they stay behind it. */
@@ -62,11 +70,8 @@ void consume_topic_gone(struct node *n, struct consume *x)
             behind->busy++;
         }
         if (x->state != CONSUME_ENDED) {
-            struct deferred_call *k = x->deferred;
-            x->deferred = NULL;
-            k->topic_gone = x->waited_there;
-            consume_end(n, x);
-            deferred_call_restart(n, k);
+            x->deferred->topic_gone = x->waited_there;
+            deferred_call_restart(n, consume_take_call(n, x));
         }
         consume_leave(n, x);
         x = behind;
@@ -205,6 +210,9 @@ static void consume_due(struct node *n, struct consume *x)
     x->over |= ends; /* A command that has not looked for messages yet still does so once. */
     x->busy++;
     consume_wake_at(n, x, UINT64_MAX);
+    if (x->state == CONSUME_FOLLOWING && x->ahead == NULL && !repeats_await_reader(n, x)) {
+        x->state = CONSUME_RETRY;
+    }
     if (x->state == CONSUME_RETRY && x->topic->refreshing) {
         consume_wake_at(n, x, n->now_ms + RETRY_TOPIC_MS);
     } else if (x->state == CONSUME_RETRY && (x->topic->state != TOPIC_KNOWN || x->topic->id != x->topic_id)) {

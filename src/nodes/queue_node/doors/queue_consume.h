@@ -9,8 +9,8 @@ enum consume_state {
     CONSUME_SURVEYING, /* It waits for the first offers of its Raft groups (queue_offers.h). */
     CONSUME_TRYING,  /* one group is asked, at once */
     CONSUME_WAITING, /* It is blocked until a message arrives (queue_waiting.c). */
-    CONSUME_RETRY,   /* Its timer starts it: a Raft group did not know the topic yet, or its turn has come. */
-    CONSUME_FOLLOWING, /* It repeats the command before it, which claims for both. */
+    CONSUME_RETRY,   /* Its timer starts it: a Raft group did not know the topic yet, or others may share its claim. */
+    CONSUME_FOLLOWING, /* It repeats the command before it, which claims for both. Once that has ended, its timer starts it. */
     CONSUME_ENDED,   /* answered, or its client is gone */
 };
 
@@ -58,6 +58,8 @@ void consume_leave(struct node *n, struct consume *x);
 struct consume *consume_new(struct call *c, struct local_member *m, const struct consume_options *o);
 void consume_reply(struct node *n, struct consume *x, slice_t reply);  /* X1 */
 void consume_reply_nothing(struct node *n, struct consume *x);
+/* Ends the command without a reply, and returns its call. The caller must run that again, or free it. */
+struct deferred_call *consume_take_call(struct node *n, struct consume *x);
 void consume_topic_gone(struct node *n, struct consume *x);            /* its call is run again instead of a reply */
 /* Sets the command's timer to `at_ms`, or to its timeout if that comes first. */
 void consume_wake_at(struct node *n, struct consume *x, uint64_t at_ms);
@@ -82,6 +84,9 @@ bool consume_repeat(struct call *c);
 uint32_t repeats_count(const struct consume *x);
 /* Takes an ending command out of its list, which must have another one. If it was the first, the next one starts. */
 void repeats_remove(struct node *n, struct consume *x);
+/* If the client has too many unread replies, ends `x` and the commands behind it, and returns true. They run again
+ * once the client has read enough. */
+bool repeats_await_reader(struct node *n, struct consume *x);
 /* Gives one reply to `count` commands, from `x` on. */
 void repeats_reply(struct node *n, struct consume *x, uint32_t count, slice_t reply);
 
