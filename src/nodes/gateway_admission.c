@@ -262,6 +262,8 @@ void services_on_gateway_message(struct node *n, struct gateway *w, const struct
         reply_transfer_receive(n, &w->peer, &m->u.forward_reply);
     } else if (m->kind == PEER_PUBSUB && may_send_pubsub(m->u.pubsub.payload)) {
         services_on_peer_message(n, &w->peer, m);
+    } else if (m->kind == PEER_CACHE) {
+        cache_on_peer(n, w->peer.member.id, m->u.cache.messages); /* lending_receive() lists those that may proceed. */
     } else {
         metrics_refused(&n->metrics, REFUSED_PEER);
     }

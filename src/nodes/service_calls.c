@@ -115,6 +115,7 @@ void services_gateway_cron(struct node *n)
     claims_renew(n);
     access_cron(n);
     pubsub_cron(n);
+    cache_gateway_cron(n);
 }
 
 void services_on_peer_message(struct node *n, struct node_peer *p, const struct peer_msg *m)

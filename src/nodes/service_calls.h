@@ -65,6 +65,9 @@ struct memory_limits services_memory_limits(struct node *n);
  * its replicas has caught up since it started. */
 bool services_quotas(struct node *n, const struct quotas **quotas);
 
+/* Returns a bit for each database of which gateways keep copies, as far as this node knows. */
+uint32_t services_gateway_copies(struct node *n);
+
 /* Returns the eviction policy of a database, as far as this node knows. */
 enum eviction_policy eviction_policy_of(struct node *n, uint32_t database);
 
@@ -123,6 +126,9 @@ void route_origin_gone(struct node *n, uint64_t origin);
 
 /* Resends the cache's requests that are in flight to the group's leader. Called when the leader may have changed. */
 void cache_home_moved(struct node *n, struct node_group *g);
+
+/* Does a gateway's regular work for its cached copies, and returns its leases when it stops. */
+void cache_gateway_cron(struct node *n);
 
 /* Reports that this node's replica has been removed from the group, so its clients must be served from elsewhere.
  * Called after service.close_replica. */

@@ -173,10 +173,12 @@ void cache_flush_output(struct node *n)
 }
 
 /* With write-back, changed copies must be flushed before their groups' leaders stop too. The node stays up for at least
- * FLUSH_MS_MIN, so that it can accept the flushes of other nodes that stop at the same time. */
+ * FLUSH_MS_MIN, so that it can accept the flushes of other nodes that stop at the same time. A leader also waits for
+ * the leases that it has lent to gateways, or its successor would have to wait for its own. */
 bool cache_delays_shutdown(struct node *n, uint64_t since_ms)
 {
-    return n->opt.cache_back && (!cacher_flush_all(cache_here(n)->cacher) || since_ms < FLUSH_MS_MIN);
+    return n->opt.cache_back ? !cacher_flush_all(cache_here(n)->cacher) || since_ms < FLUSH_MS_MIN
+                             : lending_has_leases(n);
 }
 
 void cache_on_peer_frame(struct node *n, struct node_peer *p, const struct peer_msg *m)

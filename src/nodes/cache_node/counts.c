@@ -77,6 +77,7 @@ void cache_end_home(struct group_cache *q)
         home_stats(q->home, &h);
         h.keys = h.bytes = 0;
         counts_add(&cache_here(q->n)->past.home, &h, sizeof h);
+        lending_end(q->n, cache_group_of(q));
         home_free(q->home);
         q->home = NULL;
         change_log_close(q);

@@ -9,6 +9,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_reply_format.h"
 #include "nodes/cache_node/change_log.h"
+#include "nodes/cache_node/coherence/lending.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/command_writes.h"
 
@@ -363,7 +364,7 @@ void cache_lead(struct node *n, struct node_group *g)
     syn_assert(q->home == NULL);
     node_id_t holders[CACHE_HOLDERS_MAX];
     uint32_t count = cache_sm_holders(cache_machine(cache_group_of(q)), holders);
-    struct home_options o = {.group = g->id, .epoch = g->term, .lease_ms = n->opt.cache_lease_ms, .hash_key = n->hash_key, .back = n->opt.cache_back, .unholds = true};
+    struct home_options o = {.group = g->id, .epoch = g->term, .lease_ms = n->opt.cache_lease_ms, .hash_key = n->hash_key, .back = n->opt.cache_back, .unholds = true, .gateway_slots = GATEWAY_SLOTS};
     struct home_io io = cache_home_asks(q);
     io.release = home_release;
     io.written = home_written;
@@ -425,6 +426,7 @@ void cache_housekeeping(struct node *n, struct node_group *g)
 {
     if (group_cache(g)->home != NULL) {
         cache_propose_scan_order(n, g);
+        lending_check_neighbours(n, g);
         home_clock(group_cache(g)->home, n->now_ms);
         if (n->opt.cache_short_lease_ms != 0) {
             home_limit_idle_holders(group_cache(g)->home, n->opt.cache_short_lease_ms);

@@ -6,6 +6,7 @@
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
 #include "nodes/cache_node/cache_sim_probes.h"
+#include "nodes/cache_node/gateway_copies.h"
 #include "nodes/cache_node/memory_sharing.h"
 #include "nodes/cache_node/replaced_values.h"
 #include "nodes/base_node/replica/leader_entry.h"
@@ -47,6 +48,7 @@ struct group_cache {
     uint64_t refill_by_ms;      /* when that is proposed at the latest; 0: none is needed */
     struct cache_sm_stats seen; /* as counted when cache_count last looked */
     uint64_t absence_changed;   /* the newest entry that changed what an absent key reads as, but not its version */
+    uint32_t warned_neighbours; /* The databases (a bit each) that lending_check_neighbours() has named. */
     const struct applied_op *applying; /* the entry that memory is given; NULL: none */
 };
 
@@ -60,7 +62,7 @@ struct cache_counts {
 struct node_cache {
     struct cacher *cacher;
     bool is_bft;               /* The cluster runs PBFT, so no node holds cached copies. */
-    bool lacks_copies;         /* This node caches no keys: under PBFT, and as a gateway. */
+    bool lacks_copies;         /* This node is no lease holder: under PBFT, and as a gateway, which can only borrow copies. */
     uint64_t reads, writes;     /* The commands on strings that went to the leader without a cached copy. */
     uint64_t replica_hits;      /* The keys that MGET and EXISTS have read from the replica of this node as the leader. */
     uint64_t cause;             /* The cause of the invalidation that this node is handling (write_cause.h), or 0. */
@@ -68,6 +70,7 @@ struct node_cache {
     uint32_t n_change_logs;     /* The number of groups that have a change log here. */
     bool memory_reported;       /* A report has arrived that memory_sharing.c has not acted on yet. */
     struct eviction_node eviction;
+    struct gateway_copies gateway_copies;
     struct replaced_values replaced;
     struct scripts *scripts;    /* NULL: nobody has asked for it (cache_scripts) */
     struct cache_sm_stats counted; /* by the groups' machines while this node led */

@@ -50,6 +50,8 @@ static void home_send(void *arg, node_id_t to, const struct cache_msg *m)
         completed.version = owner_version(g, m);
     } else if (m->kind == CACHE_MSG_INV) {
         completed.txn = q->cause == 0 && m->txn != 0 ? CAUSE_FLUSH : q->cause;
+    } else if (m->kind == CACHE_MSG_EPOCH && lending_setting(g) != 0) {
+        completed.version = CACHE_EPOCH_LENDS;
     }
     m = &completed;
     if (m->kind != CACHE_MSG_DATA || settled_covers(g, reveals) || MUTANT("SETTLED_VALUE")) {

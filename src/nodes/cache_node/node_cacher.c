@@ -4,6 +4,7 @@
  * (keyspace/routing/line_command.c), nor for the groups' memories (cache_node/group_cache.c).
  *
  * Invariant: C1 a message to this node itself is handled in the turn in which it was made. */
+#include "nodes/base_node/gateways/gateway_table.h"
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/cache_node/group_cache.h"
@@ -36,6 +37,10 @@ void cache_send(struct node *n, node_id_t to, const struct cache_msg *m)
 {
     if (to == n->opt.self) {
         cache_msg_put(&cache_here(n)->self[0], m);
+        return;
+    }
+    if (id_is_gateway(to)) {
+        lending_send(n, to, m);
         return;
     }
     struct node_peer *p = node_peer_of(n, to);
@@ -85,7 +90,11 @@ static void refer(struct node *n, node_id_t from, struct node_group *g)
 static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
 {
     struct node_group *g = &n->groups[m->group];
-    if (m->kind == CACHE_MSG_LOOK || m->kind == CACHE_MSG_SEEN) {
+    if (n->opt.is_gateway) {
+        return borrowing_receive(n, from, m);
+    } else if (id_is_gateway(from)) {
+        return lending_receive(n, from, m);
+    } else if (m->kind == CACHE_MSG_LOOK || m->kind == CACHE_MSG_SEEN) {
         doors_cache_seen(n, from, m);
     } else if (m->kind == CACHE_MSG_USAGE) {
         return memory_sharing_receive(n, g, from, m);
@@ -96,6 +105,7 @@ static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
     } else if (!for_home(m->kind)) {
         cache_here(n)->cause = m->kind == CACHE_MSG_INV || m->kind == CACHE_MSG_NOTE ? m->txn : 0;
         cache_here(n)->cause_key = m->key;
+        cache_here(n)->gateway_copies.may_have_lent |= m->kind == CACHE_MSG_EPOCH && m->version == CACHE_EPOCH_LENDS;
         bool ok = cacher_on(cache_here(n)->cacher, m);
         cache_here(n)->cause = 0;
         return ok;
@@ -147,6 +157,13 @@ void cache_on_peer(struct node *n, node_id_t from, slice_t bytes)
 static void on_send(void *arg, const struct cache_msg *m)
 {
     struct node *n = arg;
+    if (n->opt.is_gateway) {
+        borrowing_send(n, m);
+        return;
+    }
+    if (m->kind == CACHE_MSG_REPORT && lending_withholds_report(n, m)) {
+        return;
+    }
     const struct node_group *g = &n->groups[m->group];
     node_id_t to = group_leader_hint(n, g);
     struct node_peer *p = node_peer_of(n, to);
@@ -247,6 +264,9 @@ void cacher_open(struct node *n)
                                 .short_lease_ms = o->cache_short_lease_ms,
                                 .flush_ms = o->cache_flush_ms, .first_txn = o->incarnation << TXN_SHIFT};
     struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run};
+    if (o->is_gateway) {
+        borrowing_set_options(&co);
+    }
     cache_out_init(&cache_here(n)->out);
     cache_here(n)->is_bft = consensus_is_bft(o->protocol);
     cache_here(n)->lacks_copies = cache_here(n)->is_bft || o->is_gateway;
@@ -258,6 +278,8 @@ void cacher_close(struct node *n)
 {
     cacher_free(cache_here(n)->cacher);
     eviction_close(n);
+    free(cache_here(n)->gateway_copies.former);
+    cache_here(n)->gateway_copies = (struct gateway_copies){0};
     replaced_values_fini(n);
     scripts_free(cache_here(n)->scripts);
     cache_out_fini(&cache_here(n)->out);

@@ -141,6 +141,7 @@ enum {
     FEATURE_SPARING_SEEKS = 13,      /* A seek to an offset or a time keeps delayed and unfinished messages. */
     FEATURE_UNIQUE_OFFSETS = 13,     /* A topic continues above the offsets of deleted topics of its name. */
     FEATURE_KEPT_IDS = 13,           /* A publisher's ID lasts for its whole window, unless its message is removed. */
+    FEATURE_GATEWAY_COPIES = 13,     /* Gateways may keep copies of the strings in chosen databases. */
     CLUSTER_VERSION_NEWEST = 13,
     /* The lowest version at which this release serves clients and links with peers. Older data is raised to it first
      * (base_node/membership/version_floor.h). */

@@ -75,6 +75,7 @@ struct policy_changes {
     uint64_t max_memory;            /* in bytes; maxmemory is kept if this is 0 */
     uint64_t changed_quotas;        /* a bit for each of `quotas`, at resource * DATABASES + database */
     struct quotas quotas;
+    uint32_t gateway_copies; /* the choices that are changed, as in policy_table.gateway_copies */
 };
 
 #endif

@@ -93,6 +93,7 @@ void cluster_description_put(const struct node *n, struct buf *out)
     put_section(n, members_snapshot, out);
     put_section(n, eviction_put_policies, out);
     put_section(n, put_leaving, out);
+    buf_put_u64(out, n->opt.cluster_key);
 }
 
 static void read_text(struct reader *r, char *out, size_t size)
@@ -120,8 +121,9 @@ bool cluster_description_get(slice_t message, struct cluster_description *d)
     d->settings = reader_bytes(&r);
     d->members = reader_bytes(&r);
     d->policies = reader_bytes(&r);
-    /* Release 0.8.0 omits the last field. Its description is read all the same, to refuse it for its version. */
+    /* Release 0.8.0 omits this field. Its description is read all the same, to refuse it for its version. */
     d->leaving = reader_left(&r) > 0 ? reader_bytes(&r) : SLICE_NONE;
+    d->cluster_key = reader_left(&r) > 0 ? reader_u64(&r) : 0;
     return is_description && r.ok;
 }
 

@@ -27,6 +27,8 @@ struct cluster_description {
     char key_checks[2][PASSWORD_DIGEST_BYTES];
     slice_t settings, members, policies;
     slice_t leaving; /* The removed members that the sender is still linked to. */
+    uint64_t
+        cluster_key; /* A gateway's reports of used keys are hashed with it. Release 0.10.0 sends none, which is 0. */
 };
 
 /* Appends this member's ADMIN_DESCRIPTION. */

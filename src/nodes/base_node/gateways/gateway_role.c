@@ -100,6 +100,7 @@ static void apply_description(struct node *n, const struct cluster_description *
     if (!gateway_learn_nodes(n, d) || !eviction_learn_policies(n, d->policies)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
     }
+    n->opt.cluster_key = d->cluster_key != 0 ? d->cluster_key : n->opt.cluster_key;
     cluster_version_raise(n, d->cluster_version);
     cluster_version_note_acl(n, d->acl_version);
 }
@@ -219,7 +220,7 @@ void gateway_receive(struct node *n, struct node_peer *p, const struct peer_msg 
         members_on_placement(n, &m->u.placement);
         /* This is also the member's keepalive. It reads the answers of all its gateways in a few turns. */
         gateway_report_send(n, p);
-    } else if (m->kind == PEER_QUEUE_CHANGED || m->kind == PEER_PUBSUB) {
+    } else if (m->kind == PEER_QUEUE_CHANGED || m->kind == PEER_PUBSUB || m->kind == PEER_CACHE) {
         services_on_peer_message(n, p, m);
     } else {
         metrics_refused(&n->metrics, REFUSED_PEER);

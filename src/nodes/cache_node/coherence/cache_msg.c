@@ -83,7 +83,7 @@ bool cache_msg_get(struct reader *r, struct cache_msg *m)
     if (m->kind == 0 || m->kind == CACHE_MSG_UNUSED || m->kind >= CACHE_MSG_MAX || (m->dirty && !may_be_dirty)) {
         return false;
     }
-    if (m->kind != CACHE_MSG_SEEN && (m->grant > CACHE_GRANT_M || is_data != (m->grant > 0))) {
+    if (m->kind != CACHE_MSG_SEEN && (m->grant > CACHE_GRANT_NONE || is_data != (m->grant > 0))) {
         return false;
     }
     uint8_t parts = parts_of(m->kind, m->dirty);

@@ -35,7 +35,10 @@ enum cache_msg_kind {
 
 enum cache_note { CACHE_NOTE_KEY = 0, CACHE_NOTE_OWN /* by a client of who is told */, CACHE_NOTE_ALL /* every key of the group */ };
 enum cache_inv { CACHE_INV_UNSPECIFIED = 0, CACHE_INV_RDX, CACHE_INV_UPGR }; /* by whom it is written: one without a copy, or with one */
-enum cache_grant { CACHE_GRANT_S = 1, CACHE_GRANT_E, CACHE_GRANT_M };
+/* Only gateways get the last two grants: a value that may not be kept, and no value at all. */
+enum cache_grant { CACHE_GRANT_S = 1, CACHE_GRANT_E, CACHE_GRANT_M, CACHE_GRANT_ONCE, CACHE_GRANT_NONE };
+enum { CACHE_EPOCH_LENDS = 1 };  /* The `version` of an EPOCH if earlier homes may have lent leases to gateways. */
+enum { CACHE_REPORT_LAST = 1 };  /* The `version` of a stopping gateway's REPORT: it will never serve a copy again. */
 
 struct cache_msg {
     uint8_t kind;

@@ -192,6 +192,7 @@ static void waiter_add(struct cacher *c, struct line *l, slice_t op, enum cache_
 {
     struct waiter *w = xmalloc(sizeof *w + op.len);
     w->cookie = cookie;
+    w->last_txn = c->next_txn;
     w->op_len = (uint32_t)op.len;
     w->access = (uint8_t)access;
     w->old = false;
@@ -455,6 +456,10 @@ void cacher_op_at(struct cacher *c, struct cache_place at, slice_t key, slice_t 
     struct cacher_group *g = &c->groups[at.group];
     lease_check(c, at.group);
     g->wanted_ms = c->now_ms;
+    if (c->o.borrows && !lease_lives(c, g)) {
+        c->io.reply(c->io.arg, cookie, op);
+        return;
+    }
     uint32_t used_s = op.ptr[1] & CACHER_COMMAND_PEEKS ? c->now_s - cacher_idle_s(c, at.group, key) : c->now_s;
     struct line *l = line_find_at(c, at, key);
     if (l != NULL && (is_over(c, l) || (g->keep_until_ms != 0 && is_readable(l->state)))) {

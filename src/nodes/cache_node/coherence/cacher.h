@@ -19,6 +19,7 @@ struct cacher_options {
     uint64_t short_lease_ms; /* The lease to ask for where a short one is enough; 0: always ask for lease_ms. Must be 0 with `back`. */
     uint64_t flush_ms;       /* CACHE_FLUSH_INTERVAL */
     uint64_t first_txn;      /* above all that an earlier process used with this data directory */
+    bool borrows;            /* The cacher is a gateway's, and only reads. It hands back a read that it cannot serve without waiting for a lease: the reply is the operation itself. */
 };
 
 struct cacher_io {
@@ -96,6 +97,12 @@ void cacher_home_changed(struct cacher *c, uint32_t group);
 bool cacher_has_lease(const struct cacher *c, uint32_t group, uint64_t epoch, uint64_t now_ms);
 /* Works like cacher_has_lease at the current time. Like a read of a line, it also makes the node request the lease and keep renewing it for a while. */
 bool cacher_use_lease(struct cacher *c, uint32_t group, uint64_t epoch);
+/* Works like cacher_use_lease for a lease of any epoch. */
+bool cacher_want_lease(struct cacher *c, uint32_t group);
+/* Returns the time at which this node's lease from the home of `epoch` ends, or 0 if it has none. */
+uint64_t cacher_lease_end_ms(const struct cacher *c, uint32_t group, uint64_t epoch);
+/* Sends the REPORT for the newest epoch again, if it has been sent before. */
+void cacher_repeat_report(struct cacher *c, uint32_t group);
 /* Keeps renewing the group's lease while no client reads, until cacher_release_lease has been called as often.
  * Whoever promises a client that a line stays valid holds the lease, because its expiry invalidates every line. */
 void cacher_hold_lease(struct cacher *c, uint32_t group);

@@ -24,6 +24,7 @@ struct waiter {          /* an op that waits at a line */
     struct list link;
     struct map_node by_cookie; /* in cacher.waiters */
     uint64_t cookie;
+    uint64_t last_txn;   /* The newest transaction of the cacher when the operation arrived. */
     uint32_t op_len;
     uint8_t access;
     bool old;            /* it was here before the snoop: data from before that may answer it */
@@ -130,6 +131,9 @@ void cacher_step(struct cacher *c, struct line *l, enum mesi_event ev, const str
 void line_trace_step(struct cacher *c, const struct line *l, uint8_t from, enum mesi_event ev, const struct cache_msg *m);
 void line_trace_write(struct cacher *c, const struct line *l, uint8_t next); /* here: from E without a word to anybody; state is still the old one */
 void line_trace_lapsed(struct cacher *c, const struct line *l);
+/* cacher_borrow.c. Both end the line's request, and may free the line. */
+void borrow_hand_back(struct cacher *c, struct line *l);                /* Hands back all reads that wait for the line. */
+void borrow_serve_once(struct cacher *c, struct line *l, const struct cache_msg *m); /* Handles DATA with CACHE_GRANT_ONCE. */
 /* cacher_listen.c */
 void listen_on_grant(struct cacher *c, const struct cache_msg *m);
 void listen_on_note(struct cacher *c, const struct cache_msg *m);

@@ -195,7 +195,9 @@ static void restart_requests(struct cacher *c, uint32_t group)
     while (it != &c->flights) {
         struct flight *f = CONTAINER_OF(it, struct flight, by_time);
         it = it->next;
-        if (f->line->group == group && f->in_group.next == NULL) {
+        if (f->line->group == group && c->o.borrows) {
+            borrow_hand_back(c, f->line);
+        } else if (f->line->group == group && f->in_group.next == NULL) {
             cacher_step(c, f->line, MESI_LOST, NULL); /* waits for its answer still: the flight stays */
         }
     }

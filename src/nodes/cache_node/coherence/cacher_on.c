@@ -41,11 +41,19 @@ static bool on_data(struct cacher *c, const struct cache_msg *m)
     if (f == NULL || f->txn != m->txn || !asks(l, f)) {
         return true; /* a copy, or an answer to what was given up */
     }
-    if (!is_what_was_asked(l, m->grant)) {
+    if (!is_what_was_asked(l, m->grant) || (c->o.borrows ? m->grant == CACHE_GRANT_E : m->grant > CACHE_GRANT_M)) {
         return false;
+    }
+    if (c->o.borrows && (m->grant == CACHE_GRANT_NONE || !lease_lives(c, g))) {
+        borrow_hand_back(c, l);
+        return true;
     }
     if (!lease_lives(c, g) || is_late(c, f, m)) {
         cacher_step(c, l, MESI_LOST, m); /* who sent it may lead no more: asked again, under a lease */
+        return true;
+    }
+    if (m->grant == CACHE_GRANT_ONCE) {
+        borrow_serve_once(c, l, m);
         return true;
     }
     enum mesi_event ev = m->grant == CACHE_GRANT_S ? MESI_DATA_S : m->grant == CACHE_GRANT_E ? MESI_DATA_E : MESI_DATA_M;

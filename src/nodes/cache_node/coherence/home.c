@@ -50,6 +50,8 @@ static bool is_stable(const struct home_key *k)
 
 static void snoop(struct home *h, struct home_key *k, enum cache_msg_kind kind, uint64_t whom);
 
+static void key_tidy(struct home *h, struct home_key *k);
+
 _Static_assert(sizeof(struct home_key) + 2 * sizeof(void *) <= DIRECTORY_ENTRY_BYTES, "an entry costs more than counted");
 
 void home_key_recall(struct home *h, struct home_key *k)
@@ -57,6 +59,10 @@ void home_key_recall(struct home *h, struct home_key *k)
     if (is_stable(k) && copies(k) != 0 && k->pins == 0) {
         k->state = HOME_X; /* as for a new owner, and then there is none */
         snoop(h, k, CACHE_MSG_INV, copies(k));
+    }
+    if (k->loan != NULL && k->pins == 0) {
+        loan_recall(h, k);
+        key_tidy(h, k);
     }
 }
 
@@ -83,7 +89,7 @@ struct home_key *home_key_make(struct home *h, slice_t key)
 
 static void key_tidy(struct home *h, struct home_key *k)
 {
-    if (k->pins == 0 && k->reserved == NULL && k->state == HOME_I && k->writes == 0 && k->flushes == 0 && list_empty(&k->asking) && list_empty(&k->tickets)) {
+    if (k->pins == 0 && k->reserved == NULL && k->loan == NULL && k->state == HOME_I && k->writes == 0 && k->flushes == 0 && list_empty(&k->asking) && list_empty(&k->tickets)) {
         syn_assert(k->waiting == 0 && k->sharers == 0 && k->owner == NO_SLOT);
         map_remove(&h->keys, &k->by_key);
         list_remove(&k->order);
@@ -466,6 +472,7 @@ void home_proposed(struct home *h, node_id_t writer, slice_t key, bool again)
     uint8_t slot = writer != 0 && !again && !is_only_sharer ? home_holder(h, writer) : NO_SLOT;
     k->writes++;
     h->stats.writes++;
+    loan_recall(h, k);
     bool others = (copies(k) & ~bit(slot)) != 0, had = (copies(k) & bit(slot)) != 0;
     k->sharers &= ~bit(slot);
     k->owner = k->owner == slot ? NO_SLOT : k->owner;
@@ -480,7 +487,9 @@ void home_declared(struct home *h, slice_t key, uint64_t index)
         step(h, k, MUTANT("DECLARED_OWNER") && k->state == HOME_O ? HOME_WRITE : HOME_WRITE_O, &(struct cause){.slot = NO_SLOT});
     }
     if (k != NULL) {
+        loan_recall(h, k);
         reservation_for_entry(h, k, index);
+        key_tidy(h, k);
     }
 }
 
@@ -495,7 +504,8 @@ void home_applied(struct home *h, slice_t key, uint64_t ticket)
     if (copies(k) != 0) { /* somebody got a copy since it was proposed */
         step(h, k, HOME_WRITE_O, &(struct cause){.slot = NO_SLOT});
     }
-    if (k->waiting != 0) {
+    loan_recall(h, k);
+    if (k->waiting != 0 || (loan_is_recalled(k->loan) && !MUTANT("LENT_WRITE"))) {
         ticket_waits(h, k, ticket);
     }
     key_tidy(h, k);
@@ -535,7 +545,7 @@ void home_applied_all(struct home *h, uint32_t databases, uint64_t ticket)
         h->databases[i].recall_until_ms = 0;
         list_each_safe(it, &h->databases[i].order) { /* the map may be moved while a key is looked up */
             struct home_key *k = CONTAINER_OF(it, struct home_key, order);
-            if (copies(k) != 0 || k->writes > 0) {
+            if (copies(k) != 0 || k->writes > 0 || k->loan != NULL) {
                 home_applied(h, slice_of(k->key, k->key_len), ticket);
             }
         }

@@ -17,6 +17,7 @@ struct home_options {
     bool unholds;            /* Silent holders are removed (home_to_forget). Under write-back, the home becomes active only after that. */
     uint64_t keys_max;       /* of the directory: beyond it the copies of the oldest are called back; 0: no bound */
     uint64_t bytes_max;      /* the same for its size in bytes */
+    uint32_t gateway_slots;  /* How many gateways can have a lease at a time. It is at most GATEWAY_SLOTS (lending.h). */
 };
 
 /* A write whose reply may leave once who listens was told of it. */
@@ -110,7 +111,7 @@ struct home_key_info { enum home_state state; node_id_t owner; node_id_t sharers
 void home_info(struct home *h, slice_t key, struct home_key_info *out);
 /* Replaces keys_max and bytes_max of the options, and starts to recall a bounded number of the copies that exceed them. */
 void home_set_limits(struct home *h, uint64_t keys_max, uint64_t bytes_max);
-struct home_stats { uint64_t keys, bytes, bus_rd, bus_rdx, bus_upgr, writes, invs, downs, flushes, fences, leases, overdue; };
+struct home_stats { uint64_t keys, bytes, bus_rd, bus_rdx, bus_upgr, writes, invs, downs, flushes, fences, leases, overdue, gateway_waits; };
 void home_stats(const struct home *h, struct home_stats *s);
 bool home_quiet(const struct home *h);
 

@@ -3,6 +3,7 @@
 #define SYN_NODES_CACHE_HOME_INTERNAL_H
 
 #include "nodes/cache_node/coherence/home.h"
+#include "nodes/cache_node/coherence/lending_internal.h"
 #include "utils/assert.h"
 #include "utils/database.h"
 #include "utils/list.h"
@@ -47,6 +48,7 @@ struct home_key {
     struct list asking;      /* requests that wait, in order */
     struct list tickets;     /* struct ticket_ref */
     struct reservation *reserved; /* NULL: not */
+    struct loan *loan;       /* The gateways that may have a copy, or NULL if there are none. */
     uint64_t sharers, waiting;
     uint64_t snoop_seq, resend_ms;
     uint64_t flush_txn;      /* the one that was put into the log last, 0: it is in memory */
@@ -89,6 +91,7 @@ struct home {
     struct home_database databases[DATABASES];
     uint32_t recalling;      /* a bit for each database whose copies are being recalled */
     uint64_t recall_ms, recall_portion; /* the time and the size of the next portion */
+    struct lending lending;
     struct home_stats stats;
 };
 
@@ -100,7 +103,7 @@ struct home_key *home_key_make(struct home *h, slice_t key);
 bool home_key_settled(const struct home_key *k);                    /* nobody owns it, nor is about to */
 void home_key_take_back(struct home *h, struct home_key *k);        /* its owner, if it has one, is asked to give it up */
 void home_key_go_on(struct home *h, struct home_key *k);            /* serves who waits, if nothing is in the way; the key may be gone afterwards */
-void home_key_recall(struct home *h, struct home_key *k);           /* Invalidates its copies, unless it is busy. */
+void home_key_recall(struct home *h, struct home_key *k);           /* Invalidates its copies, unless it is busy. This may free the key. */
 /* home_recall.c */
 void recall_if_full(struct home *h, const struct home_key *but);    /* Recalls a few old keys of the largest database. */
 void recall_timers(struct home *h);

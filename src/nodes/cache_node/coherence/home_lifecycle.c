@@ -11,7 +11,7 @@ struct home *home_new(const struct home_options *o, const struct home_io *io, ui
                       uint32_t n)
 {
     struct home *h = xcalloc(1, sizeof *h);
-    syn_assert(n <= HOME_HOLDERS_MAX);
+    syn_assert(n <= HOME_HOLDERS_MAX && o->gateway_slots <= GATEWAY_SLOTS);
     h->o = *o;
     h->io = *io;
     h->now_ms = h->began_ms = now_ms;
@@ -24,6 +24,8 @@ struct home *home_new(const struct home_options *o, const struct home_io *io, ui
     tickets_init(h);
     list_init(&h->snooping);
     list_init(&h->reserved);
+    list_init(&h->lending.recalls);
+    h->lending.due_ms = UINT64_MAX;
     for (uint32_t i = 0; i < DATABASES; i++) {
         list_init(&h->databases[i].order);
     }
@@ -47,6 +49,7 @@ static void keys_free(struct home_database *db)
             free(CONTAINER_OF(ref, struct ticket_ref, in_key));
         }
         free(k->reserved);
+        free(k->loan);
         free(k);
     }
 }
@@ -59,6 +62,7 @@ void home_free(struct home *h)
     for (uint32_t i = 0; i < h->n_holders; i++) {
         buf_fini(&h->holders[i].missed);
     }
+    free(h->lending.borrowers);
     tickets_free(h);
     map_fini(&h->keys);
     free(h);
@@ -83,7 +87,7 @@ void home_stats(const struct home *h, struct home_stats *s)
 
 bool home_quiet(const struct home *h)
 {
-    return list_empty(&h->snooping) && list_empty(&h->notices);
+    return list_empty(&h->snooping) && list_empty(&h->notices) && h->lending.n_recalls == 0;
 }
 
 void home_suspend_leases(struct home *h, bool suspended)

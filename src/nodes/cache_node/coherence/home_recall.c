@@ -69,7 +69,7 @@ void recall_timers(struct home *h)
     if (h->recalling == 0) {
         return;
     }
-    uint64_t in_flight = 0;
+    uint64_t in_flight = h->lending.n_recalls;
     list_each (it, &h->snooping) {
         in_flight++;
     }

@@ -60,7 +60,7 @@ void home_unreserve(struct home *h, slice_t key)
 void reservation_for_entry(struct home *h, struct home_key *k, uint64_t index)
 {
     syn_assert(!h->o.back);
-    if ((k->waiting != 0 || k->reserved != NULL) && list_empty(&k->asking)) {
+    if ((k->waiting != 0 || k->reserved != NULL || loan_is_recalled(k->loan)) && list_empty(&k->asking)) {
         reservation_end(k);
         reservation_begin(h, k, index);
     }

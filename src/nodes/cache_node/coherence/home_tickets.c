@@ -107,6 +107,9 @@ static void ticket_free(struct home *h, struct ticket *t)
 /* Releasing a reply may look at the key again, and forget it. */
 void tickets_release(struct home *h, struct home_key *k)
 {
+    if (loan_is_recalled(k->loan)) {
+        return; /* The last gateway's acknowledgement releases them. */
+    }
     k->pins++;
     struct list done;
     list_init(&done);

@@ -29,7 +29,8 @@ uint64_t lease_length_next_ms(const struct cacher *c, uint32_t group)
     const struct lease_length *length = &g->length;
     uint64_t short_ms = c->o.short_lease_ms;
     bool could_be_on_time = length->delay_ms <= short_ms / 2 - short_ms / LEASE_MARGIN;
-    if (length->kind == LEASE_SHORT || (c->now_ms >= length->retry_ms && could_be_on_time && lease_lives(c, g))) {
+    if (length->kind == LEASE_SHORT || c->o.borrows ||
+        (c->now_ms >= length->retry_ms && could_be_on_time && lease_lives(c, g))) {
         return short_ms;
     }
     /* A stall ends with a burst of grants, of which the last is recent. On a slow link, all of them are delayed. */

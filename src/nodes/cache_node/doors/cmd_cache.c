@@ -1,13 +1,14 @@
 /* The CACHE.* commands, a GET that hits, and commands of several keys that are done key by key. */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/keyspace/routing/deferred_reads.h"
 
 bool cache_get_hit(struct call *c)
 {
     struct cache_item item;
     node_stay_awake(c->n);
-    if (cache_here(c->n)->lacks_copies || !cacher_hit(cache_here(c->n)->cacher, call_place(c), c->argv[1], &item) || item.large || !doors_turn_has_room(c->n, item.value.len)) {
+    if (!call_may_use_copy(c, c->argv[1]) || !cacher_hit(cache_here(c->n)->cacher, call_place(c), c->argv[1], &item) || item.large || !doors_turn_has_room(c->n, item.value.len)) {
         return false;
     }
     if (item.exists) {
@@ -99,7 +100,7 @@ static void handle_cache_stats(struct call *c)
         {"homes", k.homes}, {"directory_keys", k.home.keys}, {"served_bus_rd", k.home.bus_rd}, {"served_bus_rdx", k.home.bus_rdx},
         {"served_bus_upgr", k.home.bus_upgr}, {"served_flushes", k.home.flushes}, {"served_writes", k.home.writes},
         {"sent_invalidations", k.home.invs}, {"sent_downgrades", k.home.downs}, {"fences", k.home.fences},
-        {"leases_granted", k.home.leases}, {"acks_overdue", k.home.overdue}, {"memory_keys", k.memory.keys}, {"memory_bytes", k.memory.bytes}, {"memory_bound", k.memory.bound},
+        {"leases_granted", k.home.leases}, {"acks_overdue", k.home.overdue}, {"gateway_waits", k.home.gateway_waits}, {"memory_keys", k.memory.keys}, {"memory_bytes", k.memory.bytes}, {"memory_bound", k.memory.bound},
         {"memory_with_expiry", k.memory.with_expiry}, {"memory_expired", k.memory.expired}, {"flushes_refused", k.memory.flushes_refused},
         {"lease_waiters", right_waiters(c->n)}, {"fills_open", k.memory.fills}, {"stale_copies", k.memory.stales}, {"fill_bytes", k.memory.fill_bytes}};
     uint32_t n = sizeof rows / sizeof rows[0];

@@ -2,6 +2,7 @@
  *
  * Not here: who waits for a right (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/commands/service_commands.h"
@@ -52,7 +53,7 @@ static bool answered_here(struct call *c, slice_t key)
 {
     struct cache_item item;
     struct cache_place at = cache_place(c->n, key);
-    if (!cacher_hit(cache_here(c->n)->cacher, at, key, &item) || !item.exists || item.large) {
+    if (!call_may_use_copy(c, key) || !cacher_hit(cache_here(c->n)->cacher, at, key, &item) || !item.exists || item.large) {
         return false;
     }
     eviction_key_used(c->n, key, true);

@@ -1,10 +1,17 @@
-/* The parts of CLIENT TRACKING that only a gateway uses (docs/internals/gateway.md, "Tracking"). It has no cached
- * copies whose invalidation it could pass on, so it polls the leaders for the keys that have changed. */
+/* The parts of CLIENT TRACKING that only a gateway uses (docs/internals/gateway.md, "Tracking"). It has at most
+ * some strings' copies, whose invalidations are not enough, so it polls the leaders for the keys that have changed. */
 #ifndef SYN_NODES_CACHE_NODE_DOORS_GATEWAY_TRACKING_H
 #define SYN_NODES_CACHE_NODE_DOORS_GATEWAY_TRACKING_H
 
 #include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/doors/cache_door.h"
+
+/* Returns false if the node has no copies that could serve this client's read of the key. At a gateway, a tracking
+ * client reads at the leader, because the polls need the log index of its read. */
+static inline bool call_may_use_copy(const struct call *c, slice_t key)
+{
+    return !cache_here(c->n)->lacks_copies || (!cache_conn(c->conn)->tracking && borrowing_covers(c->n, key));
+}
 
 /* --- change_feed.c */
 

@@ -2,7 +2,7 @@
  *
  * A key is tracked while this node has a readable line of it: whatever takes the line, a write here or elsewhere, an eviction, the end of a lease, pushes
  * once and forgets. Pushes are sent before all else that a turn has for clients and nodes (track_flush), so also before the acknowledgement of the snoop: the
- * write that caused them is acknowledged to nobody before. A gateway has no lines, and uses gateway_tracking.h instead. */
+ * write that caused them is acknowledged to nobody before. A gateway uses gateway_tracking.h instead. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/doors/gateway_tracking.h"
 #include "communication/resp_fields.h"
@@ -171,7 +171,7 @@ static void key_gone(struct node *n, struct tracked_key *t)
 
 void doors_cache_gone(struct node *n, slice_t key)
 {
-    struct tracked_key *t = cache_doors(n)->tracked.count > 0 ? key_find(n, key) : NULL;
+    struct tracked_key *t = cache_doors(n)->tracked.count > 0 && !n->opt.is_gateway ? key_find(n, key) : NULL;
     if (t != NULL) {
         key_gone(n, t);
     }
@@ -180,6 +180,10 @@ void doors_cache_gone(struct node *n, slice_t key)
 
 void doors_cache_lost(struct node *n, uint32_t group)
 {
+    if (n->opt.is_gateway) { /* Its tracking does not depend on copies. */
+        right_lost(n, group);
+        return;
+    }
     cache_here(n)->cause = 0; /* The message that has ended the lease is not the only write that may have been missed. */
     track_release_held(n, true);
     right_lost(n, group);

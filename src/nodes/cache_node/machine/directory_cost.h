@@ -8,6 +8,7 @@
 enum {
     DIRECTORY_KEYS = 4 * 1024 * 1024, /* The directories of all groups together have at most this many entries. */
     DIRECTORY_ENTRY_BYTES = 200,      /* An entry costs this beyond its key, with allocator and hash table. */
+    DIRECTORY_LOAN_BYTES = 176,       /* It costs this much more while gateways may have copies of the key. */
     DIRECTORY_SHARE = 8,              /* The directories take at most 1/DIRECTORY_SHARE of CACHE_MEMORY. */
 };
 

@@ -76,8 +76,9 @@ void audit_database(struct buf *b, uint32_t db)
 /* Returns true for a setting that CONFIG SET can change. None of them is a secret. */
 static bool is_public_setting(slice_t name)
 {
-    static const char *const prefixes[] = {"maxmemory", "notify-",         "slowlog-",       "latency-", "request-",
-                                           "work-",     "queue-memory-db", "lock-memory-db", "disk-db"};
+    static const char *const prefixes[] = {
+        "maxmemory", "notify-",         "slowlog-",       "latency-", "request-",
+        "work-",     "queue-memory-db", "lock-memory-db", "disk-db",  "gateway-copies-db"};
     bool found = false;
     for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes && !found; i++) {
         found = name.len >= strlen(prefixes[i]) && slice_ieq(slice_of(name.ptr, strlen(prefixes[i])), prefixes[i]);

@@ -6,6 +6,7 @@
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/stats/info_stats.h"
 #include "nodes/doors/stats/slowlog.h"
+#include "nodes/replicated/machine/policy_table.h"
 #include "nodes/service_calls.h"
 
 #include "utils/text/decimal.h"
@@ -120,6 +121,13 @@ static struct policy_name policy_name_of(uint32_t database)
     return name;
 }
 
+static struct policy_name gateway_copies_name(uint32_t database)
+{
+    struct policy_name name;
+    snprintf(name.text, sizeof name.text, "gateway-copies-db%u", database);
+    return name;
+}
+
 /* --- CONFIG GET */
 
 static bool matches_pattern(const struct call *c, const char *name)
@@ -203,6 +211,11 @@ static void config_get(struct call *c)
     for (uint32_t i = 0; i < QUOTA_COUNT; i++) {
         if (visible >> i % DATABASES & 1) {
             visit_number(&l, append_if_matched, quota_name(i).text, quotas->bytes[i / DATABASES][i % DATABASES], NULL);
+        }
+    }
+    for (uint32_t i = 0, copied = services_gateway_copies(c->n); i < DATABASES; i++) {
+        if (visible >> i & 1) {
+            append_if_matched(&l, gateway_copies_name(i).text, copied >> i & 1 ? "yes" : "no", NULL);
         }
     }
     char classes[KEY_EVENT_CLASSES_TEXT_BYTES];
@@ -328,6 +341,21 @@ static bool may_set_bool(struct call *c, uint32_t i, bool *value)
     return true;
 }
 
+/* Checks the value of gateway-copies-db0 or a similar setting, and enters it in `choices`. */
+static bool may_set_gateway_copies(struct call *c, uint32_t i, uint32_t database, uint32_t *choices)
+{
+    bool is_on;
+    if (!may_set_bool(c, i, &is_on) || !arg_needs_version(c, "gateway-copies", FEATURE_GATEWAY_COPIES)) {
+        return false;
+    }
+    if (is_on && (c->n->opt.cache_back || consensus_is_bft(c->n->opt.protocol))) {
+        refuse(c, c->argv[i], "gateways work neither under PBFT nor with CACHE_WRITE_POLICY=back");
+        return false;
+    }
+    *choices = (*choices & ~gateway_copies_choice(database, true)) | gateway_copies_choice(database, is_on);
+    return true;
+}
+
 static bool may_set_integer(struct call *c, uint32_t i, struct integer_setting s)
 {
     if (number_parse(c->argv[i + 1], s.value) && *s.value >= s.least) {
@@ -392,6 +420,11 @@ static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
     for (uint32_t database = 0; database <= POLICY_OF_CLUSTER; database++) {
         if (slice_ieq(l.name, policy_name_of(database).text)) {
             return may_set_policy(c, i, database, &changes->cluster.policies);
+        }
+    }
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        if (slice_ieq(l.name, gateway_copies_name(database).text)) {
+            return may_set_gateway_copies(c, i, database, &changes->cluster.gateway_copies);
         }
     }
     for (uint32_t quota = 0; quota < QUOTA_COUNT; quota++) {
@@ -475,7 +508,7 @@ static void config_set(struct call *c)
         }
     }
     bool replicated = changes.cluster.key_events != 0 || changes.cluster.max_memory != 0 ||
-                      changes.cluster.changed_quotas != 0 ||
+                      changes.cluster.changed_quotas != 0 || changes.cluster.gateway_copies != 0 ||
                       memcmp(&changes.cluster.policies, &unchanged, sizeof unchanged) != 0;
     if (replicated && !call_alone(c)) {
         return;
@@ -515,6 +548,7 @@ static void config_help(struct call *c)
                                         "SET maxmemory <bytes | 0 | default>",
                                         "SET maxmemory-policy[-db<number>] <policy>",
                                         "SET <maxmemory | queue-memory | lock-memory | disk>-db<number> <bytes | 0>",
+                                        "SET gateway-copies-db<number> <yes | no>",
                                         "SET notify-keyspace-events <classes>",
                                         "SET work-ceiling <milliseconds | default>",
                                         "RESETSTAT"};
@@ -554,7 +588,7 @@ static const struct command ROWS[] = {
     {"CONFIG", -2, CMD_ADMIN | CMD_REPLY_AUDITED, handle_config, "server",
      "Shows settings, and changes this node's request-timeout and its slowlog-* and latency-* settings, or the "
      "cluster's maxmemory, work-ceiling, quotas (maxmemory-db3, queue-memory-db3, lock-memory-db3 and disk-db3 for "
-     "database 3), "
+     "database 3), copies at gateways (gateway-copies-db3), "
      "notify-keyspace-events and eviction policies (maxmemory-policy, and maxmemory-policy-db0 to "
      "maxmemory-policy-db15). RESETSTAT resets the counters of INFO.",
      "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", FEATURE_ENGINE, NO_NAMES},

@@ -68,6 +68,9 @@ void eviction_key_restored(struct node *n, slice_t key, uint64_t idle_s, uint8_t
 struct key_use;
 bool eviction_find_use(const struct node *n, slice_t key, struct key_use *use);
 
+/* Creates, resizes or frees the table of uses, as the policies and the number of keys require. */
+void eviction_update_usage(struct node *n);
+
 /* Sends the reports that are due. */
 void eviction_send_reports(struct node *n);
 

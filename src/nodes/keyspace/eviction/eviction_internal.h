@@ -13,9 +13,6 @@ static inline struct eviction_node *eviction_here(const struct node *n)
 
 /* --- Uses of keys (usage_reports.c) */
 
-/* Creates, resizes or frees the table of uses, as the policies and the number of keys require. */
-void usage_update(struct node *n);
-
 /* Returns the hash under which all nodes record the uses of a key. */
 uint64_t usage_hash(const struct node *n, slice_t key);
 

@@ -61,6 +61,12 @@ uint64_t eviction_max_memory(struct node *n)
     return eviction_here(n)->policies.max_memory;
 }
 
+uint32_t services_gateway_copies(struct node *n)
+{
+    learn_from_replicas(n);
+    return gateway_copies_databases(eviction_here(n)->policies.gateway_copies);
+}
+
 static bool is_up_to_date(const struct node_group *g)
 {
     struct consensus_status status;
@@ -125,7 +131,7 @@ static void submit_change(struct node *n, struct request *r, const struct policy
     buf_append(&argument, changes != NULL ? changes->policies.of : unchanged.of, sizeof unchanged.of);
     buf_put_u32(&argument, changes != NULL ? changes->key_events : 0);
     if (changes != NULL) {
-        policy_table_put_limits(&argument, changes->max_memory, &changes->quotas, changes->changed_quotas);
+        policy_table_put_limits(&argument, changes);
     }
     internal_command_fill(n, r, EVICTION_CHANGE_POLICIES, buf_slice(&argument), SLICE_NONE);
     buf_fini(&argument);
@@ -261,7 +267,7 @@ void eviction_update(struct node *n)
     struct group_span groups = node_groups_of(n, SERVICE_CACHE);
     learn_from_replicas(n);
     eviction_here(n)->wake_ms = 0;
-    usage_update(n);
+    eviction_update_usage(n);
     if (!floor_is_reached(n)) {
         return;
     }

@@ -94,7 +94,7 @@ bool eviction_find_use(const struct node *n, slice_t key, struct key_use *use)
            key_usage_find(eviction_here(n)->usage, usage_hash(n, key), n->now_ms, use);
 }
 
-void usage_update(struct node *n)
+void eviction_update_usage(struct node *n)
 {
     struct eviction_node *e = eviction_here(n);
     uint64_t keys = 0;
@@ -107,6 +107,11 @@ void usage_update(struct node *n)
         for (uint32_t left = store != NULL ? e->tracked_databases : 0; left != 0; left &= left - 1) {
             keys += cache_sm_database(store, (uint32_t)__builtin_ctz(left)).keys;
         }
+    }
+    if (n->opt.is_gateway) {
+        struct cacher_stats copies;
+        cacher_stats(cache_here(n)->cacher, &copies);
+        keys = copies.lines;
     }
     e->usage = e->usage != NULL ? e->usage : key_usage_new(n->hash_key);
     key_usage_resize(e->usage, keys);

@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/peers/link_flow.h"
 #include "nodes/cache_node/doors/fill_right.h"
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/host/full_disk_admission.h"
@@ -255,8 +256,8 @@ static void enqueue(struct node *n, const struct engine_call *e, const struct co
                                .followers = e->together && e->join != NULL ? e->join->n - e->part - 1 : 0,
                                .cookie = cookie};
     unit.flags |= e->together && e->part > 0 ? UNIT_CONTINUES : 0;
-    /* The hits and misses of read_at_leader() are counted by the copies that it fetches. */
-    if (e->cmd->traits & TRAIT_CACHED && (!e->together || cache_here(n)->lacks_copies)) {
+    /* read_at_leader() counts its own hits and misses. */
+    if (e->cmd->traits & TRAIT_CACHED && !e->together) {
         *(e->cmd->flags & CMD_WRITE ? &cache_here(n)->writes : &cache_here(n)->reads) += 1;
     }
     client_queue_add(n, cache_asker(cache_doors(n), cookie), &unit, &route);
@@ -292,13 +293,25 @@ static void run_on_line(struct node *n, const struct command *cmd, struct cache_
     buf_fini(&op);
 }
 
+/* Returns false if the callers of CACHE.LEASE must get their value from the leader. */
+static bool right_may_use_line(const struct node *n, const struct right_wait *w)
+{
+    bool is_tracked = false;
+    if (n->opt.is_gateway) {
+        list_each (it, (struct list *)&w->callers) {
+            is_tracked |= CONTAINER_OF(it, struct right_caller, call.link)->tracks;
+        }
+    }
+    return !w->skips_line && !is_tracked;
+}
+
 void engine_read(struct node *n, const char *command, slice_t key, uint64_t cookie)
 {
     const slice_t argv[] = {slice_str(command), key};
     struct engine_call e = {.cmd = engine_find_command(n, argv[0]), .argv = argv, .argc = 2};
     slice_t step = encode_step(n, &e, 0);
     const struct right_wait *fill = cache_ask_find(cache_doors(n), cookie)->right;
-    if (cache_here(n)->lacks_copies || (fill != NULL && fill->skips_line)) {
+    if ((cache_here(n)->lacks_copies && !borrowing_covers(n, key)) || (fill != NULL && !right_may_use_line(n, fill))) {
         engine_enqueue(n, &e, step, cookie, 0);
     } else {
         run_on_line(n, e.cmd, cache_place(n, key), key, step, cookie, true);
@@ -357,8 +370,12 @@ static bool fetch_would_queue(const struct call *c, struct cache_place at, slice
            stats.busy * value_bytes > FETCH_BYTES_MAX;
 }
 
-bool route_avoids_copies(const struct call *c)
+bool route_avoids_copies(const struct call *c, slice_t key)
 {
+    if (cache_here(c->n)->lacks_copies) {
+        /* A gateway borrows only the values of strings, and could not tell whether a key has another type. */
+        return c->cmd->flags & CMD_WRITE || c->cmd->traits & TRAIT_ANY_TYPE || !call_may_use_copy(c, key);
+    }
     return c->n->link_health.avoids_copies && !cache_conn(c->conn)->tracking;
 }
 
@@ -386,7 +403,7 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
     if (!engine_may_use_line(c) || (e->join != NULL && e->join->kind == JOIN_ENTRY)) {
         return engine_may_use_line(c);
     }
-    if (route_avoids_copies(c) || fetch_would_queue(c, at, key)) {
+    if (route_avoids_copies(c, key) || fetch_would_queue(c, at, key)) {
         return false;
     }
     /* The line of a hash, for example, would only redirect the command. A tracking client needs that line anyway. */
@@ -553,7 +570,8 @@ static enum command_path choose_path(struct call *c, const struct engine_call *e
     if (c->transaction != NULL) {
         return PATH_TRANSACTION;
     }
-    if (!cacheable || keys->n != 1 || e->skip_line || cache_here(c->n)->lacks_copies) {
+    if (!cacheable || keys->n != 1 || e->skip_line ||
+        (cache_here(c->n)->lacks_copies && route_avoids_copies(c, keys->first))) {
         return PATH_LEADER;
     }
     *at = c->placed && keys->first.ptr == c->argv[1].ptr ? call_place(c) : cache_place(c->n, keys->first);

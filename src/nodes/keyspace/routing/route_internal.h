@@ -23,8 +23,8 @@ bool route_has_whole_pairs(struct call *c, const struct engine_call *e);
  * that goes to the leader could overtake that one. */
 bool route_lines_are_done(struct call *c);
 
-/* Returns true if the client's reads go to the leader even if their keys are cached, because this node is unhealthy. */
-bool route_avoids_copies(const struct call *c);
+/* Returns true if the call must not use a cached copy of the key, because this node can have none or is unhealthy. */
+bool route_avoids_copies(const struct call *c, slice_t key);
 
 /* Returns true if a command that goes to the leader may begin as far as CLIENT TRACKING is concerned. Otherwise it sets
  * c->again. */

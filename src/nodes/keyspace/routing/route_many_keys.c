@@ -18,11 +18,12 @@ static bool all_keys_are_cached(const struct call *c)
     const struct doors *d = c->n->doors;
     struct cache_item item;
     uint64_t large_bytes = 0;
-    if (!engine_may_use_line(c) || route_avoids_copies(c)) {
+    if (!engine_may_use_line(c)) {
         return false;
     }
     for (uint32_t i = 1; i < c->argc; i++) {
-        if (!cacher_peek(lines, cache_place(c->n, c->argv[i]), c->argv[i], &item) || (!item.exists && item.other)) {
+        if (route_avoids_copies(c, c->argv[i]) ||
+            !cacher_peek(lines, cache_place(c->n, c->argv[i]), c->argv[i], &item) || (!item.exists && item.other)) {
             return false;
         }
         struct cache_large_ref ref;
@@ -61,8 +62,8 @@ static void read_at_leader(struct call *c)
     } else {
         engine_submit(c, &e);
     }
-    for (uint32_t i = 1; i < c->argc && !cache_here(c->n)->lacks_copies; i++) {
-        if (route_avoids_copies(c)) {
+    for (uint32_t i = 1; i < c->argc; i++) {
+        if (route_avoids_copies(c, c->argv[i])) {
             cache_here(c->n)->reads++; /* A fetch would have counted the read. */
         } else {
             cache_fetch(c->n, gets ? "STRLEN" : c->cmd->name, c->argv[i]);

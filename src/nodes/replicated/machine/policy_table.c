@@ -3,6 +3,9 @@
 
 #include "utils/hash.h"
 
+/* gateway_copies is encoded like a quota with this number. */
+enum { GATEWAY_COPIES_TAG = UINT8_MAX };
+
 enum eviction_policy policy_table_lookup(const struct policy_table *t, uint32_t database)
 {
     const uint8_t choices[] = {t->overrides.of[database], t->configured.of[database],
@@ -15,15 +18,19 @@ enum eviction_policy policy_table_lookup(const struct policy_table *t, uint32_t 
     return POLICY_NOEVICTION;
 }
 
-void policy_table_put_limits(struct buf *out, uint64_t max_memory, const struct quotas *quotas, uint64_t chosen)
+void policy_table_put_limits(struct buf *out, const struct policy_changes *changes)
 {
-    if (max_memory != 0 || chosen != 0) {
-        buf_put_u64(out, max_memory);
+    if (changes->max_memory != 0 || changes->changed_quotas != 0 || changes->gateway_copies != 0) {
+        buf_put_u64(out, changes->max_memory);
     }
-    for (; chosen != 0; chosen &= chosen - 1) {
+    for (uint64_t chosen = changes->changed_quotas; chosen != 0; chosen &= chosen - 1) {
         uint8_t i = (uint8_t)__builtin_ctzll(chosen);
         buf_put_u8(out, i);
-        buf_put_u64(out, quotas->bytes[i / DATABASES][i % DATABASES]);
+        buf_put_u64(out, changes->quotas.bytes[i / DATABASES][i % DATABASES]);
+    }
+    if (changes->gateway_copies != 0) {
+        buf_put_u8(out, GATEWAY_COPIES_TAG);
+        buf_put_u64(out, changes->gateway_copies);
     }
 }
 
@@ -33,11 +40,11 @@ void policy_table_encode(const struct policy_table *t, struct buf *out)
     buf_append(out, t->configured.of, sizeof t->configured.of);
     buf_append(out, t->overrides.of, sizeof t->overrides.of);
     buf_put_u32(out, t->key_events);
-    uint64_t chosen = 0;
+    struct policy_changes all = {.max_memory = t->max_memory, .quotas = t->quotas, .gateway_copies = t->gateway_copies};
     for (uint32_t i = 0; i < QUOTA_COUNT; i++) {
-        chosen |= (uint64_t)(t->quotas.bytes[i / DATABASES][i % DATABASES] != 0) << i;
+        all.changed_quotas |= (uint64_t)(t->quotas.bytes[i / DATABASES][i % DATABASES] != 0) << i;
     }
-    policy_table_put_limits(out, t->max_memory, &t->quotas, chosen);
+    policy_table_put_limits(out, &all);
 }
 
 /* Reads one set of choices over `choices`. Returns false if a value is no policy. */
@@ -66,11 +73,14 @@ bool policy_table_read_changes(struct reader *r, struct policy_table *t)
     }
     while (r->ok && reader_left(r) > 0) {
         uint8_t i = reader_u8(r);
-        uint64_t bytes = reader_u64(r);
-        if (i >= QUOTA_COUNT || bytes > QUOTA_BYTES_MAX) {
+        uint64_t value = reader_u64(r);
+        if (i == GATEWAY_COPIES_TAG && value >> DATABASES != 0 && value <= UINT32_MAX) {
+            t->gateway_copies = (t->gateway_copies & ~(uint32_t)(value >> DATABASES)) | (uint32_t)value;
+        } else if (i < QUOTA_COUNT && value <= QUOTA_BYTES_MAX) {
+            t->quotas.bytes[i / DATABASES][i % DATABASES] = value;
+        } else {
             return false;
         }
-        t->quotas.bytes[i / DATABASES][i % DATABASES] = bytes;
     }
     return valid && reader_done(r);
 }
@@ -88,7 +98,7 @@ uint64_t policy_table_hash(const struct policy_table *t)
 {
     uint64_t hash =
         hash_bytes(hash_u64(t->version) ^ t->key_events, slice_of(t->configured.of, sizeof t->configured.of));
-    hash ^= t->max_memory;
+    hash ^= t->max_memory ^ (t->gateway_copies != 0 ? hash_u64(t->gateway_copies) : 0);
     for (uint32_t i = 0; t->version != 0 && i < QUOTA_COUNT; i++) {
         hash += t->quotas.bytes[i / DATABASES][i % DATABASES] * (2 * i + 1);
     }

@@ -18,7 +18,22 @@ struct policy_table {
      * each node follows its CACHE_MEMORY, and the field is not encoded. */
     uint64_t max_memory;
     struct quotas quotas; /* There are none before FEATURE_TENANTS. */
+    /* The settings gateway-copies-db0 and so on. The low 16 bits are their values, and the high ones say which have
+     * ever been set. It is 0 before FEATURE_GATEWAY_COPIES, and never again once one has been set. */
+    uint32_t gateway_copies;
 };
+
+/* Returns one database's part of policy_table.gateway_copies. */
+static inline uint32_t gateway_copies_choice(uint32_t database, bool is_on)
+{
+    return (UINT32_C(1) << DATABASES | is_on) << database;
+}
+
+/* Returns a bit for each database of which gateways keep copies. */
+static inline uint32_t gateway_copies_databases(uint32_t gateway_copies)
+{
+    return gateway_copies & ((UINT32_C(1) << DATABASES) - 1);
+}
 
 /* Returns the policy of a database, which is never POLICY_DEFAULT. A choice for the database comes before one for the
  * cluster, and at each level CONFIG SET comes before the setting. */
@@ -33,8 +48,8 @@ static inline uint32_t policy_table_key_events(const struct policy_table *t, uin
 /* The size of encoded changes without max_memory. An encoded table begins with 8 more bytes. */
 enum { POLICY_CHANGES_BYTES = 2 * sizeof(struct policy_choices) + sizeof(uint32_t) };
 
-/* Appends the optional end of a table or of changes: max_memory, and the quotas that have a bit in `chosen`. */
-void policy_table_put_limits(struct buf *out, uint64_t max_memory, const struct quotas *quotas, uint64_t chosen);
+/* Appends the optional end of a table or of changes: max_memory, the changed quotas, and gateway_copies. */
+void policy_table_put_limits(struct buf *out, const struct policy_changes *changes);
 
 void policy_table_encode(const struct policy_table *t, struct buf *out);
 

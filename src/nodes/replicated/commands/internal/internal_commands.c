@@ -92,18 +92,25 @@ static bool is_too_new(const struct command_context *c, size_t head_bytes)
     return c->run->env.version < FEATURE_TENANTS && c->argv[1].len > most;
 }
 
+static bool version_allows(const struct command_context *c, const struct policy_table *table)
+{
+    return table->gateway_copies == 0 || c->run->env.version >= FEATURE_GATEWAY_COPIES;
+}
+
 static void change_policies_command(struct command_context *c)
 {
     struct policy_table *table = &writer_of(c->run)->engine->policies, changed = *table;
     struct reader r = reader_of(c->argv[1]);
     struct buf encoded = {0};
-    if (!decides_policies(c->run) || is_too_new(c, 0) || !policy_table_read_changes(&r, &changed)) {
+    if (!decides_policies(c->run) || is_too_new(c, 0) || !policy_table_read_changes(&r, &changed) ||
+        !version_allows(c, &changed)) {
         command_syntax_error(c);
         return;
     }
     if (!policy_choices_equal(&changed.configured, &table->configured) ||
         !policy_choices_equal(&changed.overrides, &table->overrides) || changed.key_events != table->key_events ||
-        changed.max_memory != table->max_memory || memcmp(&changed.quotas, &table->quotas, sizeof table->quotas) != 0) {
+        changed.gateway_copies != table->gateway_copies || changed.max_memory != table->max_memory ||
+        memcmp(&changed.quotas, &table->quotas, sizeof table->quotas) != 0) {
         /* After a restore, another group's copy can be ahead of this table. The clock makes a change overtake it. */
         changed.version = c->wall_ms > table->version ? c->wall_ms : table->version + 1;
         *table = changed;
@@ -117,7 +124,8 @@ static void change_policies_command(struct command_context *c)
 static void copy_policies_command(struct command_context *c)
 {
     struct policy_table *table = &writer_of(c->run)->engine->policies, copy = {0};
-    if (decides_policies(c->run) || is_too_new(c, sizeof copy.version) || !policy_table_decode(c->argv[1], &copy)) {
+    if (decides_policies(c->run) || is_too_new(c, sizeof copy.version) || !policy_table_decode(c->argv[1], &copy) ||
+        !version_allows(c, &copy)) {
         command_syntax_error(c);
         return;
     }
