@@ -218,3 +218,30 @@ def test_a_gateway_reads_at_the_leader_over_a_relayed_link():
         assert reader.cmd('GET', 'k') == 'new' and not any(hits(reader, 'GET', 'unwritten') for _ in range(200))
         cluster.proxy.heal()
         cache(reader, 'k')
+
+
+@traits(tier='full', long_timeout=True)
+def test_hundreds_of_gateways_neither_stop_writes_nor_take_the_slots_of_members():
+    with behind_gateways(0, env={'GROUPS': '1', **CALM}) as (cluster,):
+        cluster.settle_leaders()
+        admin, newcomer = turn_on(cluster), cluster.followers()[-1]
+        for wave in range(10):
+            key, gateways = f'key{wave}', [cluster.start_gateway() for _ in range(30)]
+            cluster.wait_ready(gateways)
+            readers = [in_database(gateway) for gateway in gateways]
+            for reader in readers:
+                cache(reader, key)
+            for reader in readers:
+                reader.cmd('GET', key)  # This keeps the leases of the first ones alive.
+            for gateway in gateways[:10]:
+                gateway.freeze()
+            for gateway in gateways[10:20]:
+                gateway.kill()
+            admin.cmd('SET', key, 'new')
+            for gateway in gateways[:10]:
+                gateway.signal(signal.SIGCONT)
+            assert {reader.cmd('GET', key) for reader in readers[:10] + readers[20:]} == {'new'}
+            for reader in readers:
+                reader.close()
+        member = in_database(newcomer)
+        wait_for('a copy at a member', lambda: hits(member, 'GET', 'key0') == 1)
