@@ -1,5 +1,5 @@
 /* Tests bursts on a slow link from a gateway or a follower to the member that leads, in virtual time. */
-#include "one_node.h"
+#include "one_gateway.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
@@ -13,7 +13,6 @@
 enum { STEP_MS = 10, TIMEOUT_MS = 1000, EXTENSION_MS = 30000, MIB = 1 << 20, VALUE_BYTES = 100000, CLIENTS = 100 };
 
 static struct one_node member, remote;
-static struct node_options gateway_options;
 static struct buf description;
 static size_t bytes_per_s, arrived[2], longest_queue;
 static bool has_lost_leader;
@@ -69,26 +68,12 @@ static void configure_member(struct node_options *options)
     snprintf(options->gateway.secret, sizeof options->gateway.secret, "the secret of the gateways");
 }
 
-static void configure_gateway(struct node_options *options)
-{
-    *options = gateway_options;
-}
-
 static int start(void **state)
 {
     (void)state;
     one_options = configure_member;
     one_start(&member, 1);
-    cluster_description_put(member.node, &description);
-    buf_put_u32(&description, member.options.self);
-    gateway_options = member.options;
-    snprintf(gateway_options.gateway.name, sizeof gateway_options.gateway.name, "gateway");
-    gateway_set_identity(&gateway_options, 77);
-    assert_true(gateway_adopt_description(&gateway_options, buf_slice(&description)));
-    one_options = configure_gateway;
-    one_start(&remote, 1);
-    one_peer_opens(&member);
-    one_peer_accepts(&remote, member.options.self);
+    one_gateway_start(&remote, &member, &description);
     bytes_per_s = MIB;
     arrived[0] = arrived[1] = longest_queue = 0;
     for (conn_id_t conn = 1; conn <= CLIENTS; conn++) {

@@ -21,6 +21,7 @@
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/keyspace/host/message_backlog.h"
+#include "nodes/keyspace/host/no_op_flags.h"
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/replicated/engine/received_batch.h"
@@ -167,11 +168,15 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     run.writer.built_bytes = &levels->built_bytes;
     x->env.wall_ms = e->wall_ms != 0 ? e->wall_ms : b.wall_ms;
     run.report.has_client = n->doors != NULL && origin_is(b.req.origin, n->origin);
+    run.report.reports_no_ops = no_op_flags_are_wanted(&run.report, &b);
     bool is_new = batch_begin(x, &in, &reply), unregistered = is_new && !execute_entry(n, g, x, &b, &reply);
     if (unregistered) {
         buf_clear(&reply); /* The same request comes again when the session is registered, and must be applied then. */
     }
     batch_end(x, &in, is_new ? buf_slice(&reply) : SLICE_NONE, unregistered);
+    if (!unregistered) {
+        no_op_flags_put(&run.report, &b, &reply);
+    }
     uint64_t stored = key_bytes(g); /* A short command such as COPY can store much more than its entry's size. */
     n->tenants.unmeasured_bytes += stored > counted ? stored - counted : 0;
     n->tenants.unmeasured_bytes += disk_pauses_growth(x) ? LEVELS_STEP_BYTES_MAX : 0;

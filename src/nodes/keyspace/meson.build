@@ -26,6 +26,7 @@ service_files += files(
   'host/key_events.c',
   'host/local_hints.c',
   'host/message_backlog.c',
+  'host/no_op_flags.c',
   'host/node_execution.c',
   'host/script_calls.c',
   'host/stream_links.c',

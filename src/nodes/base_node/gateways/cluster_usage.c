@@ -1,6 +1,6 @@
 /* Implements cluster_usage.h. ADMIN_USAGE repeats the u64 round and u64 failed requests of the gateway's latest report.
- * Then come the member's totals, and for each database a u8 that says whether its figures follow. The rest is
- * the report of usage_report.h. */
+ * Then come the member's totals, and for each database a u8 that says whether its figures follow. The report of
+ * usage_report.h follows, and then the u64 node.usual_flush_us, which 0.10.0 neither sends nor reads. */
 #include "nodes/base_node/gateways/cluster_usage.h"
 
 #include "nodes/base_node/gateways/gateway_report.h"
@@ -54,6 +54,7 @@ void cluster_usage_send(struct node *n, struct gateway *only)
         put_fields(&op, d, d->keys > 0 ? sizeof *d : 0);
     }
     usage_report_encode(n, &op);
+    buf_put_u64(&op, n->usual_flush_us);
     gateways_each (w, n) {
         if (only == NULL || only == w) {
             le64_put(op.ptr + 2, w->report != NULL ? w->report->usage_round : 0);
@@ -115,6 +116,18 @@ static void update_sum(struct node *n, const struct member_totals *latest)
     }
 }
 
+/* A gateway has no disk, so it paces its writes by the slowest disk among the leaders (node_disk_is_quick). */
+static void update_flush_time(struct node *n)
+{
+    n->usual_flush_us = 0;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct received_usage *m = &n->as_gateway->usage->members[i];
+        if (is_current(n, i) && m->usage.totals.led_groups != 0 && m->usual_flush_us > n->usual_flush_us) {
+            n->usual_flush_us = m->usual_flush_us;
+        }
+    }
+}
+
 void cluster_usage_receive(struct node *n, const struct node_peer *from, struct reader *r)
 {
     struct gateway_role *own = n->as_gateway;
@@ -136,8 +149,11 @@ void cluster_usage_receive(struct node *n, const struct node_peer *from, struct 
     counts_add_delta(&own->usage->sum.counters, &seen, &in.usage.totals.counters, sizeof seen, true);
     in.report = last->report;
     buf_clear(&in.report);
-    buf_append_slice(&in.report, reader_take(r, reader_left(r)));
+    buf_append(&in.report, r->p, reader_left(r));
+    struct usage_row skipped[USAGE_ROWS] = {0};
+    in.usual_flush_us = usage_report_merge(skipped, r) && reader_left(r) > 0 ? reader_u64(r) : 0;
     *last = in;
+    update_flush_time(n);
     update_sum(n, &last->usage.totals);
 }
 
@@ -145,7 +161,8 @@ uint32_t cluster_usage_merge_reports(const struct node *n, struct usage_row *row
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        count += is_current(n, i) && usage_report_merge(rows, buf_slice(&n->as_gateway->usage->members[i].report));
+        struct reader report = reader_of(buf_slice(&n->as_gateway->usage->members[i].report));
+        count += is_current(n, i) && usage_report_merge(rows, &report);
     }
     return count;
 }

@@ -48,7 +48,8 @@ struct usage_table {
         struct buf report; /* from usage_report_encode */
         link_id_t link;
         uint64_t round;
-    } members[NODE_PEERS_MAX]; /* indexed like node.peers */
+        uint64_t usual_flush_us; /* 0 if the member has not sent it */
+    } members[NODE_PEERS_MAX];   /* indexed like node.peers */
 };
 
 /* Adds one group's or member's part of a database to `sum`. */

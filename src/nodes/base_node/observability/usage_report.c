@@ -55,27 +55,26 @@ void usage_report_encode(struct node *n, struct buf *out)
     }
 }
 
-bool usage_report_merge(struct usage_row rows[USAGE_ROWS], slice_t encoded)
+bool usage_report_merge(struct usage_row rows[USAGE_ROWS], struct reader *r)
 {
-    struct reader r = reader_of(encoded);
     for (struct usage_row *row = rows; row < rows + USAGE_ROWS; row++) {
-        if (reader_u8(&r) == 0) {
+        if (reader_u8(r) == 0) {
             continue;
         }
         struct usage_row in = {.is_shown = true, .database = row->database, .resource = row->resource};
-        uint8_t fullness = reader_u8(&r);
+        uint8_t fullness = reader_u8(r);
         in.is_full = fullness > 0;
         in.pauses_workers = fullness > 1;
-        in.used = reader_u64(&r);
-        in.limit = reader_u64(&r);
-        in.quota = reader_u64(&r);
-        in.refusals = row->refusals += reader_u64(&r);
-        in.largest_topic = reader_bytes(&r);
-        if (r.ok && (in.is_full != row->is_full ? in.is_full : in.used >= row->used)) {
+        in.used = reader_u64(r);
+        in.limit = reader_u64(r);
+        in.quota = reader_u64(r);
+        in.refusals = row->refusals += reader_u64(r);
+        in.largest_topic = reader_bytes(r);
+        if (r->ok && (in.is_full != row->is_full ? in.is_full : in.used >= row->used)) {
             *row = in;
         }
     }
-    return r.ok;
+    return r->ok;
 }
 
 void usage_report_fill_metrics(struct node *n)

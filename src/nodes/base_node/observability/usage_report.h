@@ -23,9 +23,9 @@ void usage_report_take(struct node *n, struct usage_row rows[USAGE_ROWS]);
 /* Appends this node's figures for a gateway. */
 void usage_report_encode(struct node *n, struct buf *out);
 
-/* Merges a member's encoded figures into `rows`, which then borrow from them. Refusals are added, and the other fields
+/* Reads a member's figures into `rows`, which then borrow from the input. Refusals are added, and the other fields
  * are those of the fullest member. Returns false if the report is empty or malformed. */
-bool usage_report_merge(struct usage_row rows[USAGE_ROWS], slice_t encoded);
+bool usage_report_merge(struct usage_row rows[USAGE_ROWS], struct reader *r);
 
 /* Sets the synaxis_database_* metrics. */
 void usage_report_fill_metrics(struct node *n);

@@ -4,6 +4,7 @@
 #include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/host/message_backlog.h"
+#include "nodes/keyspace/host/no_op_flags.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/queue_node/group_queue.h"
 
@@ -135,8 +136,9 @@ void report_unit_end(const struct execution *x, enum unit_status status)
         cross_slot_count(r->n, x->current.unit->flags & UNIT_SCRIPTS ? CROSS_SLOT_SCRIPT : CROSS_SLOT_COMMAND, true);
     }
     r->script_calls.len = r->kept_script_calls = status == UNIT_NEEDS_LOG ? r->kept_script_calls : r->script_calls.len;
+    no_op_flags_note_unit(x);
     r->slots = (struct slot_span){0};
-    r->reached_ceiling = false;
+    r->reached_ceiling = r->is_unrepeatable = false;
 }
 
 void report_writes(const struct execution *x, size_t written)

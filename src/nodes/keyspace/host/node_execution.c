@@ -84,6 +84,7 @@ void node_execution_close(struct node_execution *e)
     }
     r->g->changes += in_entry(x) ? x->changes : 0;
     buf_fini(&r->causes);
+    buf_fini(&r->no_ops);
     buf_fini(&r->script_calls);
     buf_fini(&r->last_error);
     execution_fini(x);

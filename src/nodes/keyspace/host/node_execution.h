@@ -23,8 +23,13 @@ struct exec_report {
     bool creates_key;  /* The write in progress needs the notification "new". */
     struct buf causes; /* see command_writes.causes; kept only at the leader */
 
+    /* If reports_no_ops is set, no_ops has the u64 address of the steps of each unit that was one (no_op_flags.h). */
+    bool reports_no_ops;
+    struct buf no_ops;
+
     /* The state of the current unit. */
     bool reached_ceiling;
+    bool is_unrepeatable; /* It has run a script that is never tried outside the log. */
     struct slot_span slots;
 
     /* The calls of the scripts that have run outside the log (script_calls.h), and their size before this unit. */

@@ -101,6 +101,7 @@ void report_script_end(const struct command_context *c, const struct stored_scri
         script_note_growth(r->n, r->g, notes, r->size_before, space_estimate_state(r->g) + r->message_bytes);
     }
     note_run(c, notes);
+    r->is_unrepeatable |= s->is_unrepeatable;
     notes->last_run = c->run->current.needs_log ? LAST_RUN_NEEDED_LOG : LAST_RUN_READ;
     /* An error that ends the script is counted as the script's reply. */
     if (c->reply->len - c->reply_start >= r->last_error.len &&

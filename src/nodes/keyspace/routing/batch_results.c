@@ -2,6 +2,7 @@
 #include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/host/full_disk_admission.h"
+#include "nodes/keyspace/host/no_op_flags.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
@@ -381,6 +382,8 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
         } else if (result->status == UNIT_NEEDS_LOG) {
             u->route.needs_log = u->route.reads_only;
             u->route.skips_log = false;
+            q->set.needed_log = true;
+            expect_write(u);
         }
         q->awaits_budget |= result->status == UNIT_AWAITS_BUDGET;
         /* A read that found no room has had its turn, and must not hold up the clients behind it again. */
@@ -417,9 +420,11 @@ static bool has_script_calls(const struct open_batch *b)
     return b->class == CLASS_READS && b->flags & BATCH_SCRIPTS;
 }
 
-/* Returns true if the reply has a well-formed result for each unit, and a grant for each UNIT_LINE. The
- * grants are the `grant_bytes` after the results. Scripts outside the log have the records of script_calls.h there. */
-static bool reply_is_valid(const struct node *n, const struct open_batch *b, struct reader results, size_t grant_bytes)
+/* Returns true if the reply has a well-formed result for each unit, and `rest`, which follows the results, has a grant
+ * for each UNIT_LINE. If flags of no_op_flags.h precede the grants, it moves them from `rest` to *no_ops. Scripts
+ * outside the log have the records of script_calls.h in `rest` instead. */
+static bool check_reply(const struct node *n, const struct open_batch *b, struct reader results, struct reader *rest,
+                        slice_t *no_ops)
 {
     size_t lines = 0;
     list_each (it, (struct list *)&b->units) {
@@ -444,7 +449,11 @@ static bool reply_is_valid(const struct node *n, const struct open_batch *b, str
         }
         lines += (u->bytes[0] & UNIT_LINE) != 0;
     }
-    return reader_done(&results) && (has_script_calls(b) || grant_bytes == lines * LINE_GRANT_BYTES);
+    size_t grant_bytes = lines * LINE_GRANT_BYTES;
+    if (n->opt.is_gateway && b->class != CLASS_READS && reader_left(rest) == no_op_flags_size(b->n) + grant_bytes) {
+        *no_ops = reader_take(rest, no_op_flags_size(b->n));
+    }
+    return reader_done(&results) && (has_script_calls(b) || reader_left(rest) == grant_bytes);
 }
 
 /* Logs the notes of a result (unit_notes.h), up to the first malformed one. `who` comes from audit_who(). */
@@ -480,14 +489,16 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
     struct reader in = reader_of(a.bytes);
     uint64_t index = reader_u64(&in);
     struct reader results = reader_of(reader_bytes(&in));
-    if (a.kind == REPLY_RESULT && (!in.ok || !reply_is_valid(n, b, results, reader_left(&in)))) {
+    slice_t no_ops = SLICE_NONE;
+    uint32_t position = 0;
+    if (a.kind == REPLY_RESULT && (!in.ok || !check_reply(n, b, results, &in, &no_ops))) {
         metrics_refused(&n->metrics, REFUSED_ANSWER);
         a = reply_malformed();
     }
     if (a.kind == REPLY_RESULT && has_script_calls(b)) {
         script_calls_receive(n, slice_of(in.p, reader_left(&in)));
     }
-    for (bool accepts = true; !list_empty(&b->units);) {
+    for (bool accepts = true; !list_empty(&b->units); position++) {
         struct pending_unit *u = first_unit(&b->units);
         struct unit_result result;
         struct line_grant grant = {0};
@@ -498,6 +509,7 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
         }
         if (u->bytes[0] & UNIT_NEW_CLIENT) {
             bool has_guard = u->after != 0 && unit_result_next(&results, 0, &result);
+            position += has_guard;
             accepts = overlap_accepts(b, u, has_guard ? result.status : UNIT_DONE, a.bytes, resent);
         }
         unit_result_next(&results, u->bytes[0], &result);
@@ -513,10 +525,12 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
         if (result.notes.len > 0) {
             unit_notes_log(n, b->group, result.notes, sender_of(u));
         }
-        if (u->poll != 0) {
-            poll_history_record(n, u->poll, b->class != CLASS_READS, &result);
-        }
         u->was_logged = b->class != CLASS_READS;
+        if (u->route.poll != 0 && u->was_logged) {
+            poll_history_record_entry(n, u->route.poll, result.status, no_op_flags_get(no_ops, position));
+        } else if (u->route.poll != 0) {
+            poll_history_record_attempt(n, u->route.poll, result.status);
+        }
         complete_unit(n, u, &result, index, &grant);
     }
     for (struct reader r = reader_of(buf_slice(&b->tracked_writes)); reader_left(&r) > 0;) {

@@ -124,7 +124,7 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
     u->route = *route;
     u->len = len;
     u->handed_back = false;
-    u->poll = 0;
+    q->expected_writes += route->expects_write;
     /* The units that must share their batch with others, or with a cached copy's state, always fit an entry. */
     u->is_large = bound_reached(q->n->opt.bounds, BOUND_WHOLE_UNIT_BYTES, len) &&
                   !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) && route->followers == 0 && route->request == NULL &&
@@ -143,6 +143,7 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
 void pending_unit_free(struct pending_unit *take_u)
 {
     struct engine_node *e = engine_node(take_u->queue->n);
+    take_u->queue->expected_writes -= take_u->route.expects_write;
     if (take_u->is_large) {
         take_u->queue->n->doors->large_unit_bytes -= take_u->len;
     }
@@ -155,19 +156,41 @@ void pending_unit_free(struct pending_unit *take_u)
     }
 }
 
+/* Decides whether a write that may change nothing is first tried outside the log. */
+static void choose_path(struct pending_unit *u, const struct unit *unit)
+{
+    struct client_queue *q = u->queue;
+    struct node *n = q->n;
+    struct unit_route *route = &u->route;
+    bool is_script = unit->flags & UNIT_SCRIPTS;
+    /* A unit that follows a waiting write shares its entry in any case. Outside the log, a script would also have to
+     * wait for the writes in flight, and hold up all later commands of its connection meanwhile. */
+    bool follows_write = (!list_empty(&q->order.waiting) &&
+                          needs_entry(&CONTAINER_OF(q->order.waiting.prev, struct pending_unit, item.link)->route)) ||
+                         (is_script && q->expected_writes > 0 && q->set.group == route->group);
+    route->poll = n->opt.is_gateway && !route->may_hand_back ? poll_signature(n, unit) : 0;
+    route->skips_log = false;
+    if (follows_write && !is_script) {
+        return; /* The prediction would execute the command. */
+    }
+    if ((route->may_hand_back ? predict_empty_poll : predict_no_change)(n, route->group, unit) ||
+        (route->poll != 0 && poll_history_predicts(n, route->poll))) {
+        route->skips_log = !follows_write;
+    } else {
+        expect_write(u);
+    }
+}
+
 static inline void add_unit(struct node *n, struct client_queue *q, const struct unit *unit,
                             const struct unit_route *route)
 {
     struct pending_unit *u = pending_unit_new(q, unit, route);
-    if (route->skips_log) {
-        /* A unit that follows a write shares that write's entry in any case. */
-        bool follows_write = !list_empty(&q->order.waiting) &&
-                             needs_entry(&CONTAINER_OF(q->order.waiting.prev, struct pending_unit, item.link)->route);
-        u->route.skips_log = !follows_write && !u->is_large &&
-                             (route->may_hand_back ? predict_empty_poll : predict_no_change)(n, route->group, unit);
-        if (n->opt.is_gateway && !u->route.skips_log && !follows_write && !u->is_large) {
-            u->poll = poll_signature(n, unit);
-            u->route.skips_log = poll_history_predicts(n, u->poll);
+    if (route->skips_log && !route->reads_only && !u->is_large) {
+        choose_path(u, unit);
+    } else {
+        u->route.skips_log = false;
+        if (needs_entry(&u->route)) {
+            expect_write(u);
         }
     }
     q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;

@@ -46,6 +46,9 @@ struct unit_route {
     struct transaction *transaction;
     struct request *request; /* owned and detached (joined_commands.c) */
     uint64_t cookie;
+    /* The queue sets these itself. */
+    bool expects_write; /* the unit counts in client_queue.expected_writes */
+    uint32_t poll;      /* its poll_signature() if its result is to be recorded, and otherwise 0 */
 };
 
 /* Appends a copy of the unit to the queue of a connection. The unit is executed even if the connection closes. If there

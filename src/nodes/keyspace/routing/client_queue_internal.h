@@ -15,7 +15,6 @@ struct pending_unit {
     bool is_large;    /* it is uploaded in parts, as a batch of its own */
     bool handed_back; /* its last result was UNIT_HANDED_BACK */
     bool was_logged;  /* its last result came from a log entry */
-    uint32_t poll;    /* its poll_signature() if its result is to be recorded, and otherwise 0 */
     size_t len;
     uint8_t bytes[]; /* the encoded unit, whose first byte holds its flags; then route.omitted_scripts */
 };
@@ -35,6 +34,7 @@ struct unit_set {
     struct last_batch *lasts; /* owned; kept up only while the set is open */
     uint32_t n_lasts, cap_lasts;
     uint32_t closed_sets; /* how many of the next sets stay closed, after units have joined one in vain */
+    bool needed_log;      /* one of its units has had the result UNIT_NEEDS_LOG */
 };
 
 struct client_queue {
@@ -49,6 +49,9 @@ struct client_queue {
     uint64_t held_seq;    /* node.next_seq when its long pipeline last found no room, or 0 */
     uint64_t progress_ms; /* when the queue was last empty or had a unit answered */
     uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
+    /* The number of unanswered units that are expected to write. Those that only follow a write into the log do not
+     * count, or a stream of overlapping empty polls would keep itself there for ever. */
+    uint32_t expected_writes;
     bool awaits_budget;   /* the first unit is a script that the group has turned away */
     bool awaits_handler;  /* the command in flight has been handed back (hand_back.c) */
     bool is_cut;          /* such a command has lost its client, so the waiting units fail instead of being sent */
@@ -109,6 +112,12 @@ static inline void change_work(struct client_queue *q, int64_t change)
 {
     q->work += (uint64_t)change;
     q->n->pending_work += q->stalled ? 0 : (uint64_t)change;
+}
+
+static inline void expect_write(struct pending_unit *u)
+{
+    u->queue->expected_writes += !u->route.expects_write;
+    u->route.expects_write = true;
 }
 
 /* Returns true if later units may be sent while this one is in flight, and it while earlier ones are. */

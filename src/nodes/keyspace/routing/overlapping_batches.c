@@ -25,6 +25,7 @@ void overlap_begin_set(struct client_queue *q, enum batch_class class)
     q->set.closed_sets -= q->set.closed_sets > 0 ? 1 : 0;
     q->set.class = class;
     q->set.n_lasts = 0;
+    q->set.needed_log = false;
 }
 
 static bool has_room_for_bulky_unit(const struct client_queue *q)
@@ -85,7 +86,8 @@ bool overlap_accepts(const struct open_batch *b, const struct pending_unit *u, e
                   (c == NULL || conn_has_room(c));
     }
     if (!accepts || guard != UNIT_DONE) {
-        q->set.closed_sets = CLOSED_SETS;
+        /* Units that have joined a wrong prediction say nothing about how well the following sets will overlap. */
+        q->set.closed_sets = q->set.needed_log ? q->set.closed_sets : CLOSED_SETS;
     } else if (b->class == CLASS_READS && q->order.is_open) {
         overlap_last_batch(q, b->group)->read_index = le64_get(reply.ptr);
     }

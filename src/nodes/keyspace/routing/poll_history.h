@@ -13,7 +13,10 @@ uint32_t poll_signature(const struct node *n, const struct unit *unit);
 /* Returns true if the next unit with this signature should be tried outside the log. */
 bool poll_history_predicts(struct node *n, uint32_t signature);
 
-/* Records the result of a unit with this signature, which was executed in a log entry if `logged` is true. */
-void poll_history_record(struct node *n, uint32_t signature, bool logged, const struct unit_result *result);
+/* Records the status of a unit with this signature that was tried outside the log. */
+void poll_history_record_attempt(struct node *n, uint32_t signature, enum unit_status status);
+
+/* Records the status of a unit with this signature in a log entry, and the leader's flag for it (no_op_flags.h). */
+void poll_history_record_entry(struct node *n, uint32_t signature, enum unit_status status, bool is_no_op);
 
 #endif
