@@ -33,24 +33,16 @@ def failures() -> Table:
     return table
 
 
-def share_of_limit(rate: str, block: Block, callers: int, commits: int) -> str:
-    """Divides a rate by the one that flushes and round trips alone allow. An operation without commits is one read."""
-    flush_ms, round_trip_ms = float(find(r'A flush .* took ([\d.]+)', block)), float(find(r'A round trip .* took ([\d.]+)', block))
-    client_ms = round_trip_ms if 'from every client' in block.read() else 0
-    operation_ms = commits * (client_ms + round_trip_ms + flush_ms) if commits else client_ms
-    return f'{numbers(rate)[0] * operation_ms / 1000 / callers:.0%}' if operation_ms else ''
-
-
 def library_rows() -> Table:
     block, table = BENCHMARKS['libraries'], []
     titles, *rows = block.tables()[0]
     redis = titles[3].removeprefix('on ')
-    for title, callers, commits in ('free lock, one caller', 1, 2), ('job, concurrency 50', 50, 1), ('cache hit, one caller', 1, 0):
+    for title in 'free lock, one caller', 'job, concurrency 50', 'cache hit, one caller':
         _, _, peer, _, rate, ratio, _, _, *everysec = next(row for row in rows if row[:2] == [title, 'Node.js'])
-        table.append([title, rate, share_of_limit(rate, block, callers, commits), f'{peer} on one {redis}', ratio, ''.join(everysec[1:])])
+        table.append([title, rate, f'{peer} on one {redis}', ratio, ''.join(everysec[1:])])
     for row in block.tables()[1]:
         if row[:2] == ['job, concurrency 50', 'BullMQ']:
-            table.insert(2, ['the same in BullMQ, through a gateway', row[3], share_of_limit(row[3], block, 50, 1), f'one {redis}', *row[4:]])
+            table.insert(2, ['the same in BullMQ, through a gateway', row[3], f'one {redis}', *row[4:]])
     return table
 
 
@@ -58,18 +50,18 @@ def server_rows() -> Table:
     cloud, local = (BENCHMARKS[name].tables()[0] for name in ('cloud', 'local'))
     _, rate, peer, _, ratio = next(row for row in cloud if row[0] == 'durable SETs per second')
     everysec = next((row[4] for row in cloud if 'everysec' in row[2]), '')
-    table = [['SET, 50 callers', rate, share_of_limit(rate, BENCHMARKS['cloud'], 50, 1), peer, ratio, everysec]]
+    table = [['SET, 50 callers', rate, peer, ratio, everysec]]
     for source, system, title, description in (('durable SETs per second', '', 'local SET', 'one {}'),
                                                ('lock pairs per second', 'etcd', 'local lock and unlock', 'three {} servers'),
                                                ('durable publishes per second', 'NATS', 'local publish', 'three {} servers, which do not flush')):
         _, rate, peer, _, ratio = next(row for row in local if row[0] == source and row[2].startswith(system))
-        table.append([title, rate, '', description.format(peer), ratio, ''])
+        table.append([title, rate, description.format(peer), ratio, ''])
     return table
 
 
 def speed() -> Table:
     rows = [[title, rate.split()[0], *rest] for title, rate, *rest in library_rows() + server_rows()]
-    table = [['workload', 'per second', 'share of the limit', 'compared with', 'ratio', 'ratio to Redis with `everysec` and replicas'], *rows]
+    table = [['workload', 'per second', 'compared with', 'ratio', 'ratio to Redis with `everysec` and replicas'], *rows]
     return table if any(row[-1] for row in rows) else [row[:-1] for row in table]
 
 

@@ -66,7 +66,6 @@ def test_a_run_of_the_libraries_reaches_both_pages() -> None:
         readme, performance = ((root / page).read_text('utf-8') for page in PAGES[:2])
     assert done.stdout in performance
     assert '| change of owner, 50 callers | Node.js | redis-semaphore | 7.00 |' in performance and '| Node.js | 5 (77) |' in performance
-    # A lock takes two commits of 4 ms, and a read one round trip of 1 ms.
-    assert '| free lock, one caller | 100 | 80% | redis-semaphore on one Redis 1.2.3 | 0.50 | 0.25 |' in readme
-    assert '| cache hit, one caller | 100 | 10% |' in readme
-    assert '| the same in BullMQ, through a gateway | 50.0 | 0% | one Redis 1.2.3 | 0.25 | 0.12 |' in readme
+    assert '| free lock, one caller | 100 | redis-semaphore on one Redis 1.2.3 | 0.50 | 0.25 |' in readme
+    assert '| cache hit, one caller | 100 | ioredis on one Redis 1.2.3 |' in readme
+    assert '| the same in BullMQ, through a gateway | 50.0 | one Redis 1.2.3 | 0.25 | 0.12 |' in readme
