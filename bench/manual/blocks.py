@@ -37,9 +37,12 @@ class Block(NamedTuple):
 PERFORMANCE, INTERNALS = 'docs/performance.md', 'docs/internals/benchmarks.md'
 BENCHMARKS = {
     'libraries': Block(PERFORMANCE, 'bench/speed/speed.sh --profile libraries'),
+    'copies': Block(PERFORMANCE, 'bench/speed/speed.sh --profile copies'),
     'cloud': Block(PERFORMANCE, 'bench/speed/speed.sh --profile cloud'),
     'cpu': Block(PERFORMANCE, 'bench/speed/speed.sh --profile cpu'),
     'local': Block(PERFORMANCE, 'bench/speed/speed.sh'),
+    'copy-writes': Block(INTERNALS, 'bench/speed/speed.sh --profile copy-writes'),
+    'copy-failover': Block(INTERNALS, 'bench/copies/failover.py'),
     'lost-jobs': Block(INTERNALS, 'bench/faults/lost_jobs.sh', rows='gateway|synaxis|redis|tight'),
     'release': Block(INTERNALS, 'bench/commands/counts.sh --release'),
 }

@@ -12,7 +12,7 @@ import blocks
 import summary
 
 # The options change only the length and the weight of a run, which its output states.
-OPTIONS = ('--rounds', '--seconds', '--faults', '--freezes', '--rate')
+OPTIONS = ('--rounds', '--seconds', '--trials', '--faults', '--freezes', '--rate')
 
 
 def refuse_partial_tables(name: str) -> None:

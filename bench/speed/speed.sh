@@ -5,6 +5,8 @@
 #   bench/speed/speed.sh --profile libraries        3 rounds of 2 s with the Python and Node.js libraries, about 12 minutes
 #   bench/speed/speed.sh --profile cloud            3 rounds with a slow disk and network, about 7 minutes
 #   bench/speed/speed.sh --profile cpu              5 rounds of CPU time per operation, about 2 minutes
+#   bench/speed/speed.sh --profile copies           3 rounds of reads with copies at gateways, under 3 minutes
+#   bench/speed/speed.sh --profile copy-writes      5 rounds of writes with and without such copies, about 2 minutes
 #   bench/speed/speed.sh --rounds 3 --seconds 5
 #   BENCH_ROWS='set|get' bench/speed/speed.sh
 #
@@ -19,6 +21,8 @@
 #   get-1, get-gateway, set-1, set-gateway, set-16, bullmq, locks, queue
 # The profile "libraries" has the disk and network of "cloud". Its rows are
 #   {lock-free,lock-contended,jobs-1,jobs-50,cache-set,cache-hit}-{python,asyncio,node}
+# The profiles "copies" and "copy-writes" also have that disk and network, and no BEFORE. The rows of the first are
+#   hits, django
 #
 # BENCH_ROWS     a regular expression that selects rows
 # BENCH_NODE     where the clients of keys and BullMQ connect: leader (default) or follower. The clients of locks and
@@ -49,8 +53,9 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-declare -A default_rounds=([local]=5 [cloud]=3 [cpu]=5 [libraries]=3) default_seconds=([libraries]=2)
-[[ $profile =~ ^(local|cloud|cpu|libraries)$ ]] || die "--profile must be local, cloud, cpu or libraries"
+declare -A default_rounds=([local]=5 [cloud]=3 [cpu]=5 [libraries]=3 [copies]=3 [copy-writes]=5) default_seconds=([libraries]=2)
+[[ $profile =~ ^(local|cloud|cpu|libraries|copies|copy-writes)$ ]] ||
+    die "--profile must be local, cloud, cpu, libraries, copies or copy-writes"
 bench_times --rounds "${default_rounds[$profile]}" --seconds "${default_seconds[$profile]:-1}" "${times[@]}"
 raw=$results/speed-$profile.jsonl
 client=$bin
@@ -74,6 +79,7 @@ rows=() keys='' bullmq_jobs=''
 # shellcheck source=/dev/null
 case "$profile" in
 libraries) . bench/libraries/profile.sh ;;
+copies | copy-writes) . bench/copies/profile.sh ;;
 *) . "bench/speed/speed_$profile.sh" ;;
 esac
 

@@ -111,6 +111,23 @@ LIBRARY_LOADS = {
 LIBRARY_ROWS = {f'{load}-{language}': [title, name, node_peer if language == 'node' else python_peer]
                 for load, (title, python_peer, node_peer) in LIBRARY_LOADS.items() for language, name in LANGUAGES.items()}
 LIBRARY_PATHS = {'Synaxis': 'direct', 'gateway': 'gateway'}
+COPIES_TITLES = {
+    'Synaxis': 'Synaxis, gateway with copies',
+    'no copies': 'Synaxis, gateway without copies',
+    'tracking': 'the same Redis, client-side caching in node-redis',
+    'replica': "its replica on the application's machine",
+}
+# Each table of reads has a title, and the titles of its rates by their names in the results.
+COPIES_READS = {
+    'hits': ('cache hits per second in Node.js', {'rate_1': 'one caller', 'rate_50': '50 callers'}),
+    'django': ("Django's cache, 99% reads, operations per second", {'rate': 'three processes'}),
+}
+COPIES_WRITES = {
+    'other_1': 'keys that no gateway has read, one caller',
+    'other_50': 'the same, 50 callers',
+    'held_1': 'keys that two other gateways have read, one caller',
+    'held_50': 'the same, 50 callers',
+}
 LATENCY_TITLES = {
     'latency-hget': 'HGET',
     'latency-zrange': 'ZRANGE of 10 members',
@@ -272,6 +289,28 @@ class Report:
                 table.append([title.replace('change of owner', 'grant'), *(f'{own} ({peer})' if peer else own for own, peer in times)])
         return table
 
+    def reads_with_copies(self, name: str) -> list[list[str]]:
+        title, rates = COPIES_READS[name]
+        systems = [system for system, load in self.entries if load == name]
+        redis = next(system for system in systems if system not in COPIES_TITLES)
+        table = [[title, *(column for rate in rates.values() for column in (rate, 'ratio')), 'hits at the gateway', 'stale reads']]
+        for system in systems:
+            cells = [COPIES_TITLES.get(system, f'{redis}, one link away')]
+            for figure in map(field, rates):
+                cells += [self.cell(system, name, figure), self.ratio(system, redis, name, figure)]
+            hit_share = f'{self.median(system, name, field("hit_share")):.0%}' if system == 'Synaxis' else ''
+            stale, checked = (sum(self.values(system, name, field(count))) for count in ('stale', 'checked'))
+            table.append([*cells, hit_share, f'{stale:,.0f} of {checked:,.0f}'])
+        return table
+
+    def writes_with_copies(self) -> list[list[str]]:
+        table = [['SETs per second through a gateway', 'with copies', 'without', 'ratio', 'copies invalidated per SET']]
+        for name, title in COPIES_WRITES.items():
+            rate = field(f'rate_{name}')
+            table.append([title, self.cell('Synaxis', 'writes', rate), self.cell('no copies', 'writes', rate),
+                          self.ratio('Synaxis', 'no copies', 'writes', rate), number(self.median('Synaxis', 'writes', field(f'invalidated_{name}')))])
+        return table
+
     def describe_machine(self) -> str:
         def range_ms(load: str, name: str) -> str:
             times = sorted(self.values('machine', load, lambda result: float(result[name]['p50'])))
@@ -308,11 +347,11 @@ def span(values: list[int]) -> str:
 def main() -> None:
     profiles = {'local': LOCAL_ROWS, 'cloud': CLOUD_ROWS}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--profile', required=True, choices=[*profiles, 'cpu', 'libraries'])
+    parser.add_argument('--profile', required=True, choices=[*profiles, 'cpu', 'libraries', 'copies', 'copy-writes'])
     parser.add_argument('--node', required=True, help='where the clients of keys connected')
     parser.add_argument('--seconds', required=True, help='the length of one measurement')
     parser.add_argument('file', type=Path)
-    parser.add_argument('rows', nargs='+', choices=[*(LOCAL_ROWS | CLOUD_ROWS), *CPU_TITLES, *LATENCY_TITLES, *LIBRARY_ROWS])
+    parser.add_argument('rows', nargs='+', choices=[*(LOCAL_ROWS | CLOUD_ROWS), *CPU_TITLES, *LATENCY_TITLES, *LIBRARY_ROWS, *COPIES_READS, 'writes'])
     args = parser.parse_args()
     entries = read_entries(args.file)
     report = Report(entries)
@@ -320,6 +359,11 @@ def main() -> None:
         print_table(report.cpu_times(args.rows))
     elif args.profile == 'libraries':
         print_libraries(report)
+    elif args.profile == 'copies':
+        for name in args.rows:
+            print_table(report.reads_with_copies(name))
+    elif args.profile == 'copy-writes':
+        print_table(report.writes_with_copies())
     elif rows := [profiles[args.profile][name] for name in args.rows if name not in LATENCY_TITLES]:
         print_table(report.comparisons(rows))
     if names := [name for name in args.rows if name in LATENCY_TITLES]:
