@@ -60,17 +60,17 @@ def count_hits(url: str) -> int:
         return int(gateway.execute_command('CACHE.STATS')[b'hits'])
 
 
-def run_process(url: str) -> tuple[list[Operation], list[Operation], int]:
-    """Returns the operations of the warm-up, the measured operations, and the gateway's hits among the latter."""
+def run_process(url: str) -> tuple[list[Operation], list[Operation], int, float]:
+    """Returns the operations of the warm-up, and the measured ones with their hits at the gateway and their CPU time."""
     cache = RedisCache(url, {})
     warm_up = run_until(cache, time.monotonic() + WARM_UP_S - 1)
     for first in range(0, len(KEYS), 500):  # An application that has run for long has also read the rare keys.
         cache.get_many(KEYS[first:first + 500])
     BARRIER.wait(60)
     warm_up += run_until(cache, time.monotonic() + 1)
-    hits = count_hits(url)
+    hits, cpu_s = count_hits(url), time.process_time()
     measured = run_until(cache, time.monotonic() + SECONDS)
-    return warm_up, measured, count_hits(url) - hits
+    return warm_up, measured, count_hits(url) - hits, time.process_time() - cpu_s
 
 
 def count_stale(history: list[Operation]) -> int:
@@ -90,9 +90,10 @@ def count_stale(history: list[Operation]) -> int:
 def main() -> None:
     RedisCache(URLS[0], {}).set_many(dict.fromkeys(KEYS, FIRST_VALUE))
     with FORK.Pool(len(URLS)) as pool:
-        warm_ups, runs, hits = zip(*pool.map(run_process, URLS, chunksize=1))
+        warm_ups, runs, hits, cpu_s = zip(*pool.map(run_process, URLS, chunksize=1))
     measured, history = list(itertools.chain(*runs)), list(itertools.chain(*warm_ups, *runs))
-    result = {'rate': len(measured) / SECONDS, 'stale': count_stale(history), 'checked': sum(not one.is_write for one in history)}
+    result = {'rate': len(measured) / SECONDS, 'client_cpu_us': sum(cpu_s) * 1e6 / len(measured),
+              'stale': count_stale(history), 'checked': sum(not one.is_write for one in history)}
     if HAS_COPIES:
         result['hit_share'] = sum(hits) / sum(not one.is_write for one in measured)
     print(json.dumps(result))

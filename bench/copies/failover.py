@@ -81,7 +81,7 @@ def trial(number: signal.Signals, has_copies: bool) -> tuple[float, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--trials', type=int, default=5, help='for each figure; one takes about 25 s (default: 5)')
+    parser.add_argument('--trials', type=int, default=5, help='for each figure; one takes about 20 s (default: 5)')
     trials = parser.parse_args().trials
     print_header('median and longest pause, ms', 'with copies', 'without', 'ratio of the medians')
     for fault, number in SIGNALS.items():

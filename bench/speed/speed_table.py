@@ -301,6 +301,9 @@ class Report:
             hit_share = f'{self.median(system, name, field("hit_share")):.0%}' if system == 'Synaxis' else ''
             stale, checked = (sum(self.values(system, name, field(count))) for count in ('stale', 'checked'))
             table.append([*cells, hit_share, f'{stale:,.0f} of {checked:,.0f}'])
+        if name == 'django':
+            for row, cell in zip(table, ['client CPU per operation, µs', *self.medians(systems, name, field('client_cpu_us'))]):
+                row.insert(-1, cell)
         return table
 
     def writes_with_copies(self) -> list[list[str]]:
