@@ -3,14 +3,13 @@
 
 #include "nodes/base_node/gateways/gateway_table.h"
 #include "nodes/keyspace/host/node_execution.h"
+#include "nodes/replicated/cluster_features.h"
 
-/* A gateway that does not support this cluster version refuses a reply with flags as malformed. */
-enum { FLAGS_SINCE_VERSION = 13 };
-
+/* An older gateway would refuse a reply with flags as malformed. */
 bool no_op_flags_are_wanted(const struct exec_report *r, const struct batch *b)
 {
     const struct node_peer *sender = r->g->leads ? requester_by_origin(r->n, b->req.origin & ~UINT64_C(1)) : NULL;
-    return sender != NULL && id_is_gateway(sender->member.id) && sender->version_max >= FLAGS_SINCE_VERSION;
+    return sender != NULL && id_is_gateway(sender->member.id) && sender->version_max >= FEATURE_NO_OP_FLAGS;
 }
 
 void no_op_flags_note_unit(const struct execution *x)
