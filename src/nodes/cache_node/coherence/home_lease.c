@@ -349,7 +349,7 @@ uint64_t home_deadline(const struct home *h)
 {
     uint64_t at = notices_deadline(h), reserved = reservations_deadline(h);
     at = reserved < at ? reserved : at;
-    at = h->lending.n_recalls > 0 && h->lending.due_ms < at ? h->lending.due_ms : at;
+    at = h->lending.n_owed > 0 && h->lending.due_ms < at ? h->lending.due_ms : at;
     at = h->recalling != 0 && h->recall_ms < at ? h->recall_ms : at;
     if (!h->active) { /* instants that stay where they are, however often somebody asks meanwhile */
         at = h->now_ms < active_at(h) ? active_at(h) : at;

@@ -87,7 +87,7 @@ void home_stats(const struct home *h, struct home_stats *s)
 
 bool home_quiet(const struct home *h)
 {
-    return list_empty(&h->snooping) && list_empty(&h->notices) && h->lending.n_recalls == 0;
+    return list_empty(&h->snooping) && list_empty(&h->notices) && h->lending.n_owed == 0;
 }
 
 void home_suspend_leases(struct home *h, bool suspended)

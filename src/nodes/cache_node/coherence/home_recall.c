@@ -69,15 +69,18 @@ void recall_timers(struct home *h)
     if (h->recalling == 0) {
         return;
     }
-    uint64_t in_flight = h->lending.n_recalls;
+    uint64_t in_flight = 0;
     list_each (it, &h->snooping) {
         in_flight++;
     }
     for (uint32_t left = h->recalling; left != 0; left &= left - 1) {
         int i = __builtin_ctz(left);
         struct home_database *db = &h->databases[i];
-        for (; db->recalls_left > 0 && db->keys > 0 && in_flight < h->recall_portion; db->recalls_left--, in_flight++) {
+        /* A loan counts once for each of its gateways. */
+        while (db->recalls_left > 0 && db->keys > 0 && in_flight + h->lending.n_owed < h->recall_portion) {
             recall_oldest(h, db, NULL);
+            db->recalls_left--;
+            in_flight++;
         }
         if (db->recalls_left == 0 || db->keys == 0 || h->now_ms >= db->recall_until_ms) {
             h->recalling &= ~(1u << i);

@@ -11,6 +11,8 @@ enum {
     GATEWAY_SLOTS = 1024,    /* This many gateways can have a lease of one Raft group at a time. */
     GATEWAY_QUIET_MS = 1000, /* A key is lent only if it has not been written for this long. */
     GATEWAY_BAR_MS = 3000,   /* A gateway that has made a write wait for its lease gets no other for this long. */
+    /* While gateways owe this many acknowledgements, a recall sends nothing, and waits for their leases to expire. */
+    GATEWAY_INVALIDATIONS_MAX = 65536,
 };
 
 /* What the home's node can offer when a gateway's message arrives. */

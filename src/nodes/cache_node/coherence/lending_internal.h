@@ -7,6 +7,8 @@
 
 struct home_key;
 
+enum { SLOT_WORDS = GATEWAY_SLOTS / 64 };
+
 /* A gateway that has, or has had, a lease. Its slot is its index in lending.borrowers. */
 struct borrower {
     node_id_t node;
@@ -25,7 +27,7 @@ struct loan {
     struct list link; /* in lending.recalls while `seq` is not 0 */
     struct home_key *key;
     uint64_t seq; /* of the invalidation, or 0 if none has been sent */
-    uint64_t slots[GATEWAY_SLOTS / 64];
+    uint64_t slots[SLOT_WORDS];
 };
 
 /* The log index that had been applied at one moment. */
@@ -40,15 +42,18 @@ struct lending {
     uint32_t n_borrowers, cap_borrowers;
     bool has_ended; /* see home_end_lending() */
     struct list recalls;
-    uint64_t n_recalls;
+    uint64_t n_owed; /* the acknowledgements that all recalls still wait for */
     uint64_t due_ms; /* No lease of a gateway that owes an acknowledgement ends before this time. */
     struct index_sample samples[INDEX_SAMPLES]; /* the newest first; they tell which versions are recent */
 };
 
 /* --- lending_leases.c */
 
-/* Returns the borrower with this ID, or NULL. */
-struct borrower *borrower_find(const struct home *h, node_id_t node);
+/* Returns true if the gateway has yet to acknowledge an invalidation. */
+static inline bool borrower_owes(const struct borrower *b)
+{
+    return b->owed_before + b->owed_after > 0;
+}
 
 /* Makes the gateway drop its copies at its next grant, because it has missed an invalidation. */
 void borrower_renumber(struct home *h, struct borrower *b);
@@ -74,7 +79,7 @@ void loan_on_ack(struct home *h, struct borrower *b, const struct cache_msg *m);
  * once, and the caller must then see whether the key can be freed. */
 void loan_recall(struct home *h, struct home_key *k);
 
-/* Takes a gateway out of all recalls. It must be unable to serve those copies without another grant. */
-void loans_write_off(struct home *h, struct borrower *b);
+/* Takes the gateways whose leases have ended out of all recalls, in one pass. */
+void loans_write_off(struct home *h);
 
 #endif

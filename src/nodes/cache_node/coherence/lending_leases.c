@@ -6,7 +6,7 @@
 #include "utils/compare.h"
 #include "utils/mutant.h"
 
-struct borrower *borrower_find(const struct home *h, node_id_t node)
+static struct borrower *borrower_find(const struct home *h, node_id_t node)
 {
     for (uint32_t i = 0; i < h->lending.n_borrowers; i++) {
         if (h->lending.borrowers[i].node == node) {
@@ -19,11 +19,6 @@ struct borrower *borrower_find(const struct home *h, node_id_t node)
 void borrower_renumber(struct home *h, struct borrower *b)
 {
     b->lease_no = MUTANT("LENT_MISSED") ? b->lease_no : ++h->seq;
-}
-
-static bool owes(const struct borrower *b)
-{
-    return b->owed_before + b->owed_after > 0;
 }
 
 static uint64_t idle_since_ms(const struct borrower *b)
@@ -39,7 +34,7 @@ static struct borrower *borrower_add(struct home *h, node_id_t node)
     struct borrower *b = NULL;
     for (uint32_t i = 0; i < l->n_borrowers; i++) {
         struct borrower *other = &l->borrowers[i];
-        b = !owes(other) && (b == NULL || idle_since_ms(other) < idle_since_ms(b)) ? other : b;
+        b = !borrower_owes(other) && (b == NULL || idle_since_ms(other) < idle_since_ms(b)) ? other : b;
     }
     if (l->n_borrowers < h->o.gateway_slots && (b == NULL || idle_since_ms(b) + h->o.lease_ms > h->now_ms)) {
         b = array_push(l->borrowers, l->n_borrowers, l->cap_borrowers);
@@ -73,7 +68,7 @@ static void on_lease(struct home *h, node_id_t from, const struct cache_msg *m, 
     }
     uint64_t until_ms = min_u64(h->now_ms + GATEWAY_LEASE_MS, MUTANT("LENT_LEASE_END") ? UINT64_MAX : terms->until_ms);
     /* A gateway that renews but does not acknowledge must not keep a write waiting (GC2). */
-    if (owes(b) && !MUTANT("LENT_RENEWAL")) {
+    if (borrower_owes(b) && !MUTANT("LENT_RENEWAL")) {
         until_ms = b->owed_before > 0 ? 0 : min_u64(until_ms, b->owes_since_ms + GATEWAY_WAIT_MS);
     }
     if (until_ms <= h->now_ms) {
@@ -114,7 +109,7 @@ bool home_on_gateway(struct home *h, node_id_t from, const struct cache_msg *m, 
     case CACHE_MSG_REPORT:
         if (b != NULL && m->version == CACHE_REPORT_LAST) {
             b->until_ms = 0;
-            loans_write_off(h, b);
+            loans_write_off(h);
         }
         return true;
     default:
@@ -131,14 +126,14 @@ void lending_timers(struct home *h)
     l->due_ms = UINT64_MAX;
     for (uint32_t i = 0; i < l->n_borrowers; i++) {
         struct borrower *b = &l->borrowers[i];
-        if (owes(b) && b->until_ms <= h->now_ms) {
+        if (borrower_owes(b) && b->until_ms <= h->now_ms) {
             h->stats.gateway_waits++;
             b->barred_ms = h->now_ms + GATEWAY_BAR_MS;
-            loans_write_off(h, b);
-        } else if (owes(b)) {
+        } else if (borrower_owes(b)) {
             l->due_ms = min_u64(l->due_ms, b->until_ms);
         }
     }
+    loans_write_off(h);
 }
 
 uint32_t home_lent_leases(const struct home *h, uint64_t now_ms)

@@ -11,8 +11,6 @@
 
 #include <stdlib.h>
 
-enum { SLOT_WORDS = GATEWAY_SLOTS / 64 };
-
 _Static_assert(sizeof(struct loan) + 2 * sizeof(void *) <= DIRECTORY_LOAN_BYTES, "a loan costs more than is counted");
 
 static uint32_t slot_of(const struct home *h, const struct borrower *b)
@@ -62,11 +60,16 @@ static bool is_being_written(const struct home_key *k)
 
 static void lend(struct home *h, slice_t key, uint32_t slot)
 {
-    struct home_key *k = home_key_make(h, key);
-    if (k->loan == NULL) {
+    struct home_key *k = home_key_find(h, key);
+    if (k == NULL || k->loan == NULL) {
+        h->bytes += DIRECTORY_LOAN_BYTES;
+        if (k != NULL) {
+            recall_if_full(h, k);
+        } else {
+            k = home_key_make(h, key); /* This makes room too. */
+        }
         k->loan = xcalloc(1, sizeof *k->loan);
         k->loan->key = k;
-        h->bytes += DIRECTORY_LOAN_BYTES;
     }
     k->loan->slots[slot / 64] |= slot_bit(slot);
 }
@@ -108,6 +111,10 @@ static void invalidate(struct home *h, struct borrower *b, const struct loan *lo
 {
     b->owes_since_ms = b->owed_after++ == 0 ? h->now_ms : b->owes_since_ms;
     h->lending.due_ms = min_u64(h->lending.due_ms, b->until_ms);
+    /* A flush of many keys with many copies each would otherwise stall the node, and fill its links. */
+    if (h->lending.n_owed++ >= GATEWAY_INVALIDATIONS_MAX) {
+        return;
+    }
     h->io.send(h->io.arg, b->node,
                &(struct cache_msg){.kind = CACHE_MSG_INV,
                                    .group = h->o.group,
@@ -140,7 +147,6 @@ void loan_recall(struct home *h, struct home_key *k)
         return;
     }
     list_push_back(&h->lending.recalls, &loan->link);
-    h->lending.n_recalls++;
 }
 
 /* Takes a gateway out of a recall. Returns true if it was the last one that the recall waited for. */
@@ -152,6 +158,7 @@ static bool remove_borrower(struct home *h, struct loan *loan, struct borrower *
     }
     loan->slots[slot / 64] &= ~slot_bit(slot);
     *(loan->seq <= b->granted_seq ? &b->owed_before : &b->owed_after) -= 1;
+    h->lending.n_owed--;
     return is_empty(loan);
 }
 
@@ -160,7 +167,6 @@ static void end_recall(struct home *h, struct loan *take_loan)
 {
     struct home_key *k = take_loan->key;
     list_remove(&take_loan->link);
-    h->lending.n_recalls--;
     loan_free(h, take_loan);
     if (k->waiting == 0) {
         tickets_release(h, k);
@@ -176,14 +182,38 @@ void loan_on_ack(struct home *h, struct borrower *b, const struct cache_msg *m)
     }
 }
 
-void loans_write_off(struct home *h, struct borrower *b)
+/* Forgets what the gateways without a lease owe, and sets their bits in `slots`. Returns false if they owe nothing. */
+static bool forgive_expired(struct home *h, uint64_t slots[SLOT_WORDS])
 {
+    bool found = false;
+    for (uint32_t slot = 0; slot < h->lending.n_borrowers; slot++) {
+        struct borrower *b = &h->lending.borrowers[slot];
+        if (borrower_owes(b) && b->until_ms <= h->now_ms) {
+            borrower_renumber(h, b);
+            h->lending.n_owed -= b->owed_before + b->owed_after;
+            b->owed_before = b->owed_after = 0;
+            slots[slot / 64] |= slot_bit(slot);
+            found = true;
+        }
+    }
+    return found;
+}
+
+void loans_write_off(struct home *h)
+{
+    uint64_t expired[SLOT_WORDS] = {0};
+    if (!forgive_expired(h, expired)) {
+        return;
+    }
     struct list ended;
     list_init(&ended);
-    borrower_renumber(h, b);
     /* A released reply may cause further recalls, so the list is not walked while any is released. */
     list_each_safe (it, &h->lending.recalls) {
-        if (remove_borrower(h, CONTAINER_OF(it, struct loan, link), b)) {
+        struct loan *loan = CONTAINER_OF(it, struct loan, link);
+        for (uint32_t i = 0; i < SLOT_WORDS; i++) {
+            loan->slots[i] &= ~expired[i];
+        }
+        if (is_empty(loan)) {
             list_remove(it);
             list_push_back(&ended, it);
         }
