@@ -153,7 +153,7 @@ static void run(struct cacher *c, struct line *l, slice_t op, uint64_t cookie)
     c->io.reply(c->io.arg, cookie, buf_slice(&c->reply));
 }
 
-static bool is_taken(struct cacher *c, const struct line *l, slice_t op, uint64_t cookie, size_t bytes)
+bool cacher_can_reply(struct cacher *c, const struct line *l, slice_t op, uint64_t cookie, size_t bytes)
 {
     return c->io.can_reply == NULL || c->io.can_reply(c->io.arg, cookie, l->group, line_key(l), op, bytes);
 }
@@ -271,7 +271,7 @@ static void serve_once(struct cacher *c, struct line *l, const struct cache_msg 
             slice_t op = slice_of(w->op, w->op_len);
             list_remove(&w->link);
             map_remove(&c->waiters, &w->by_cookie);
-            if (is_taken(c, l, op, w->cookie, it.value.len)) {
+            if (cacher_can_reply(c, l, op, w->cookie, it.value.len)) {
                 buf_clear(&c->reply);
                 run_op(c, l, op, &it, (struct cache_clock){c->now_ms, c->wall_ms});
                 c->io.reply(c->io.arg, w->cookie, buf_slice(&c->reply));
@@ -407,13 +407,13 @@ static void op_on_line(struct cacher *c, struct line *l, slice_t op, enum cache_
     }
     syn_assert(cell->next < CELL_UNREAD);
     if (act & ACT_HIT) {
-        if (is_taken(c, l, op, cookie, line_item(c, l).value.len)) {
+        if (cacher_can_reply(c, l, op, cookie, line_item(c, l).value.len)) {
             run(c, l, op, cookie);
         }
         return;
     }
     if (act & ACT_DO) {
-        if (!is_taken(c, l, op, cookie, 0)) {
+        if (!cacher_can_reply(c, l, op, cookie, 0)) {
             return;
         }
         run(c, l, op, cookie);

@@ -32,7 +32,11 @@ void borrow_hand_back(struct cacher *c, struct line *l)
         struct waiter *w = CONTAINER_OF(waiters->next, struct waiter, link);
         list_remove(&w->link);
         map_remove(&c->waiters, &w->by_cookie);
-        c->io.reply(c->io.arg, w->cookie, slice_of(w->op, w->op_len));
+        /* If an earlier read of its connection has been deferred, this one must not overtake it at the leader. */
+        slice_t op = slice_of(w->op, w->op_len);
+        if (cacher_can_reply(c, l, op, w->cookie, 0)) {
+            c->io.reply(c->io.arg, w->cookie, op);
+        }
         free(w);
     }
     cacher_step(c, l, MESI_DATA_OLD, &(struct cache_msg){.kind = CACHE_MSG_DATA}); /* This frees the line. */

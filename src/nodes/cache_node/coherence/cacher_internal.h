@@ -127,6 +127,7 @@ void flight_end(struct cacher *c, struct line *l);                      /* nobod
 
 /* cacher.c: what a cell says is done */
 void cacher_step(struct cacher *c, struct line *l, enum mesi_event ev, const struct cache_msg *m);
+bool cacher_can_reply(struct cacher *c, const struct line *l, slice_t op, uint64_t cookie, size_t bytes); /* Calls io.can_reply, if there is one. */
 /* cacher_trace.c: requires watched */
 void line_trace_step(struct cacher *c, const struct line *l, uint8_t from, enum mesi_event ev, const struct cache_msg *m);
 void line_trace_write(struct cacher *c, const struct line *l, uint8_t next); /* here: from E without a word to anybody; state is still the old one */
