@@ -7,6 +7,7 @@
 #include "mesi_world.h"
 
 #include "mesi_engine.h"
+#include "mesi_gateway.h"
 #include "nodes/cache_node/coherence/cacher_internal.h"
 #include "nodes/cache_node/coherence/home_internal.h"
 #include "utils/assert.h"
@@ -152,6 +153,9 @@ static bool cacher_ignores(const struct world *w, uint8_t node, const struct cac
 static bool home_ignores(const struct world *w, const struct world_msg *msg, const struct cache_msg *m)
 {
     struct home *h = w->homes[msg->to_home];
+    if (is_gateway(w, msg->node)) {
+        return h == NULL || (m->kind == CACHE_MSG_ACK && !gateway_ack_counts(h, m));
+    }
     if (h == NULL || m->kind == CACHE_MSG_EPOCH || (m->kind != CACHE_MSG_LEASE && m->epoch != h->o.epoch)) {
         return true;
     }
@@ -207,7 +211,7 @@ static void check_directory(struct world *w, uint32_t node, uint8_t key, const s
     }
     struct home_key_info info;
     home_info(h, key_name(key), &info);
-    bool named = info.owner == node + 1;
+    bool named = is_gateway(w, node) ? gateway_has_loan(h, key_name(key)) : info.owner == node + 1;
     for (uint32_t i = 0; i < info.n_sharers; i++) {
         named |= info.sharers[i] == node + 1 && !is_owner(l->state);
     }
@@ -234,7 +238,7 @@ static void check_key(struct world *w, uint8_t key)
     for (uint32_t i = 0; i < w->o.nodes; i++) {
         const struct line *l = line_at_node(w, i, key);
         if (l != NULL && can_read(w, i, l)) {
-            readers++;
+            readers += !is_gateway(w, i); /* A gateway may have a copy beside an owner. */
             owners += is_owner(l->state);
             check_line(w, i, key, l);
         }
@@ -251,6 +255,7 @@ void world_check(struct world *w)
 {
     look_for_loss(w);
     engine_check(w);
+    gateway_check(w);
     for (uint8_t key = 0; key < w->o.keys; key++) {
         check_key(w, key);
     }

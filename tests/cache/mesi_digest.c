@@ -11,6 +11,7 @@
  * Left out are counters, keys' places in tables, and `low` of a flush, which only memory's forgetting reads. Times are as they are. */
 #include "mesi_world.h"
 
+#include "mesi_gateway.h"
 #include "nodes/cache_node/coherence/cacher_internal.h"
 #include "nodes/cache_node/coherence/home_internal.h"
 #include "utils/assert.h"
@@ -106,6 +107,7 @@ static uint64_t flight_digest(struct view *v, uint32_t node, uint8_t key, const 
     list_each(it, (struct list *)&f->waiters) {
         const struct waiter *x = CONTAINER_OF(it, struct waiter, link);
         h = mix(h, op_of(v->w, x->cookie) << 2 | (uint64_t)x->old << 1 | x->access);
+        h = is_gateway(v->w, node) ? mix(h, x->last_txn < f->txn) : h;
     }
     return h;
 }
@@ -136,6 +138,9 @@ static uint64_t cacher_of(struct view *v, uint32_t node)
         h = mix(mix(h, g->length.kind), g->length.kind != LEASE_SHORT ? g->length.delay_ms : 0);
         h = mix(mix(mix(h, g->length.late_grants), g->asked_ms), g->lease_no);
         h = mix(mix(h, v->w->held_lease_ms[node]), v->w->tracks[node]);
+    }
+    if (v->w->o.gateway) {
+        h = is_gateway(v->w, node) ? mix(mix(mix(~h, g->keep_until_ms), g->asked_ms), g->lease_no) : mix(h, v->w->silent_until_ms[node]);
     }
     for (uint8_t key = 0; key < v->w->o.keys; key++) {
         h = mix(h, line_digest(v, node, key));
@@ -172,7 +177,7 @@ static uint64_t msg_digest(struct view *v, uint32_t node, const struct cache_msg
     uint64_t h = mix(m->kind | (uint64_t)m->grant << 8 | (uint64_t)m->dirty << 16, m->epoch);
     bool of_time = m->kind == CACHE_MSG_LEASE || m->kind == CACHE_MSG_GRANT;
     if (of_time || m->key.len == 0) {
-        return mix(mix(v->w->o.short_leases ? mix(h, m->low) : h, m->txn), m->version);
+        return mix(mix(v->w->o.short_leases || is_gateway(v->w, node) ? mix(h, m->low) : h, m->txn), m->version);
     }
     uint8_t key = key_of(m->key);
     h = mix(mix(h, key), txn_of(v, node, key, m->txn));
@@ -205,7 +210,7 @@ static void mail_digest(struct view *v)
             memcpy(&x, m->bytes + 1, sizeof x);
         }
         uint64_t h = is_write ? mix(m->bytes[0], write_digest(v, &x)) : mix(m->to_home, msg_digest(v, m->node, &v->msgs[i]));
-        v->mail[m->node] += hash_u64(h);
+        v->mail[m->node] += hash_u64(h + gateway_holds_value(v->w, m));
     }
 }
 
@@ -242,6 +247,9 @@ static uint64_t key_digest(struct view *v, const struct home *h, uint8_t key, co
     if (k->state == HOME_OF || k->state == HOME_XF) {
         x = mix(mix(x, slot(h, k->awaited_slot, as)), txn_of(v, h->holders[k->awaited_slot].node - 1, key, k->awaited_txn));
     }
+    if (k->loan != NULL) {
+        x = mix(x, k->loan->seq == 0 ? 1 : seq_of(v, h->o.epoch, key, k->loan->seq) << 2 | (k->loan->seq <= h->lending.borrowers[0].granted_seq) << 1);
+    }
     x = k->writes > 0 ? mix(x, version_of(v, key, k->newest)) : x;
     x = k->reserved != NULL ? mix(x, k->reserved->until_ms) : x;
     if (k->reserved != NULL && !h->o.back && h->o.epoch == v->w->epoch) { /* A deposed home applies no more entries. */
@@ -258,11 +266,30 @@ static uint64_t key_digest(struct view *v, const struct home *h, uint8_t key, co
     return x;
 }
 
+/* Of a sampled index, only the side on which each key's version lies matters. */
+static uint64_t lending_digest(const struct world *w, const struct home *h, const uint8_t *as)
+{
+    const struct lending *l = &h->lending;
+    uint64_t x = mix(mix(l->has_ended | (uint64_t)as[w->home_node[h->o.epoch - 1]] << 1, w->lent_until_ms[h->o.epoch - 1]), l->n_owed > 0 ? l->due_ms : 0);
+    for (const struct borrower *b = l->borrowers; l->n_borrowers > 0 && b < l->borrowers + l->n_borrowers; b++) {
+        x = mix(mix(mix(x, b->until_ms), b->barred_ms), b->lease_no);
+        x = mix(mix(mix(x, b->owed_before), b->owed_after), b->owed_after > 0 ? b->owes_since_ms : 0);
+    }
+    for (uint8_t key = 0; key < w->o.keys; key++) {
+        x = mix(x, w->memory[key].version <= w->settled);
+        for (uint32_t i = 0; i < INDEX_SAMPLES; i++) {
+            x = mix(x, l->samples[i].at_ms << 2 | (l->samples[i].index == 0) << 1 | (w->memory[key].version <= l->samples[i].index));
+        }
+    }
+    return x;
+}
+
 static uint64_t home_of(struct view *v, const struct home *h, const uint8_t *as)
 {
     uint64_t x = mix(h->o.epoch | (uint64_t)h->active << 8 | (uint64_t)h->vouching << 9, h->vouched_ms);
     x = h->active ? x : mix(x, h->began_ms);
     x = h->vouching ? mix(x, h->vouch_ms) : x;
+    x = v->w->o.gateway ? mix(x, lending_digest(v->w, h, as)) : x;
     for (uint8_t key = 0; key < v->w->o.keys; key++) {
         x = mix(x, key_digest(v, h, key, as));
     }

@@ -15,6 +15,7 @@
 
 #include "arena.h"
 #include "mesi_engine.h"
+#include "mesi_gateway.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 
@@ -110,8 +111,8 @@ static void do_step(struct world *w, struct step s)
     case STEP_APPLY: world_apply(w); break;
     case STEP_TICK: world_tick(w, 3000); break;
     case STEP_INTERVAL: world_tick(w, WORLD_LEASE_MS / 2 + 1); break;
-    case STEP_RENEWAL: world_tick(w, WORLD_SHORT_LEASE_MS / 4); break;
-    case STEP_SHORT_LEASE: world_tick(w, WORLD_SHORT_LEASE_MS + WORLD_SHORT_LEASE_MS / 8); break;
+    case STEP_RENEWAL: world_tick(w, (w->o.gateway ? GATEWAY_LEASE_MS : WORLD_SHORT_LEASE_MS) / 4); break;
+    case STEP_SHORT_LEASE: world_tick(w, w->o.gateway ? GATEWAY_LEASE_MS : WORLD_SHORT_LEASE_MS + WORLD_SHORT_LEASE_MS / 8); break;
     case STEP_LEASE: world_tick(w, WORLD_LEASE_MS + WORLD_LEASE_MS / 8); break;
     case STEP_CRASH: world_crash(w, s.a, s.b / FATES, s.b % FATES); break;
     case STEP_HOME: world_new_home(w, s.a, s.b); break;
@@ -155,7 +156,8 @@ static struct step *put_ops(const struct walk *k, const uint8_t *used, struct st
 {
     for (uint8_t kind = STEP_READ; kind <= STEP_EXPIRE; kind++) {
         bool of_key = kind <= STEP_TWICE || kind == STEP_EXPIRE, of_node = kind != STEP_EXPIRE;
-        for (uint8_t node = 0; fits(k, kind, used) && node < (of_node ? k->s->o.nodes : 1); node++) {
+        uint32_t nodes = k->s->o.nodes - (k->s->o.gateway && kind != STEP_READ);
+        for (uint8_t node = 0; fits(k, kind, used) && node < (of_node ? nodes : 1); node++) {
             for (uint8_t key = 0; key < (of_key ? k->s->o.keys : 1); key++) {
                 out = put(out, kind, node, key);
             }
@@ -199,7 +201,7 @@ static struct step *put_messages(const struct walk *k, const uint8_t *used, stru
 
 static struct step *put_faults(const struct walk *k, const uint8_t *used, struct step *out)
 {
-    uint8_t nodes = (uint8_t)k->s->o.nodes, home = k->w->home_node[k->w->n_homes - 1];
+    uint8_t nodes = (uint8_t)(k->s->o.nodes - k->s->o.gateway), home = k->w->home_node[k->w->n_homes - 1];
     for (uint8_t kind = STEP_TICK; kind <= STEP_LEASE; kind++) {
         out = fits(k, kind, used) ? put(out, kind, 0, 0) : out;
     }
@@ -254,6 +256,8 @@ static void begin(struct walk *k)
         } else if (p[0] == 't') {
             world_toggle_tracking(k->w, node);
             world_tick(k->w, WORLD_LEASE_MS / 3 + 1);
+        } else if (p[0] == 'g') {
+            gateway_borrow(k->w, (uint8_t)(p[1] - '0'));
         } else if (p[0] == 'e') {
             world_evict(k->w, node, 0);
         } else {

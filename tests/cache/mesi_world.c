@@ -6,6 +6,7 @@
 
 #include "arena.h"
 #include "mesi_engine.h"
+#include "mesi_gateway.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -86,7 +87,7 @@ static void bag_add(struct world *w, uint8_t to_home, uint8_t node, slice_t byte
     memcpy(free_one->bytes, bytes.ptr, bytes.len);
 }
 
-static void bag_add_msg(struct world *w, uint8_t to_home, uint8_t node, const struct cache_msg *m)
+void bag_add_msg(struct world *w, uint8_t to_home, uint8_t node, const struct cache_msg *m)
 {
     struct buf b = {0};
     cache_msg_put(&b, m);
@@ -114,7 +115,11 @@ static struct world_write write_in(const uint8_t *bytes)
 static void from_cacher(void *arg, const struct cache_msg *m)
 {
     struct world_ref *r = arg;
-    bag_add_msg(r->w, (uint8_t)(r->w->n_homes - 1), r->number, m);
+    if (is_gateway(r->w, r->number)) {
+        gateway_send(r->w, m);
+    } else if (m->kind != CACHE_MSG_REPORT || !gateway_withholds_report(r->w, r->number, m)) {
+        bag_add_msg(r->w, (uint8_t)(r->w->n_homes - 1), r->number, m);
+    }
 }
 
 static void from_home(void *arg, node_id_t to, const struct cache_msg *m)
@@ -133,7 +138,7 @@ static void on_reply(void *arg, uint64_t cookie, slice_t resp)
     o->done = true;
     if (o->write) {
         world_acknowledged(r->w, o);
-    } else {
+    } else if (resp.ptr[0] != CACHER_COMMAND) { /* A read that is handed back goes to the leader, which is not modelled. */
         world_answered(r->w, o, resp.ptr[0]);
     }
 }
@@ -206,6 +211,9 @@ static void cacher_open(struct world *w, uint8_t node)
     struct cacher_options o = {.groups = 1, .hash_key = 1, .back = w->o.back, .lease_ms = WORLD_LEASE_MS, .flush_ms = 50000,
                                .short_lease_ms = w->o.short_leases ? WORLD_SHORT_LEASE_MS : 0, .first_txn = (uint64_t)w->lives[node] * 1000};
     struct cacher_io io = {.run_command = run_command, .arg = &w->cacher_refs[node], .send = from_cacher, .reply = on_reply, .write = on_write};
+    if (is_gateway(w, node)) {
+        gateway_set_options(&o);
+    }
     w->tracks[node] = false;
     w->cachers[node] = cacher_new(&o, &io);
     cacher_clock(w->cachers[node], w->now_ms, w->now_ms);
@@ -222,7 +230,7 @@ static void home_open(struct world *w, uint8_t node)
         }
     }
     w->home_refs[at] = (struct world_ref){w, (uint8_t)at};
-    struct home_options o = {.epoch = ++w->epoch, .lease_ms = WORLD_LEASE_MS, .hash_key = 2, .back = w->o.back, .keys_max = w->o.directory};
+    struct home_options o = {.epoch = ++w->epoch, .lease_ms = WORLD_LEASE_MS, .hash_key = 2, .back = w->o.back, .keys_max = w->o.directory, .gateway_slots = w->o.gateway};
     struct home_io io = {&w->home_refs[at], from_home, lookup, on_flush, on_fence, on_hold, on_vouch, engine_release, NULL, NULL, NULL, NULL, NULL};
     io.expiry_awaits = w->o.back ? NULL : engine_expiry_awaits;
     w->home_node[at] = node;
@@ -265,6 +273,9 @@ static void op(struct world *w, uint8_t node, uint8_t key, bool write)
     uint8_t cookie = op_new(w, node, key, write);
     struct line_op bytes = line_op_of(w, &w->ops[cookie]);
     cacher_clock(w->cachers[node], w->now_ms, w->now_ms);
+    if (is_gateway(w, node)) {
+        cacher_want_lease(w->cachers[node], 0);
+    }
     cacher_op_at(w->cachers[node], cacher_place(w->cachers[node], 0, key_name(key)), key_name(key), slice_of(&bytes, sizeof bytes), write ? CACHE_WRITES : CACHE_READS, cookie);
 }
 
@@ -377,12 +388,16 @@ static void to_home(struct world *w, uint8_t home, uint8_t node, slice_t bytes)
     bool ok = cache_msg_get(&r, &m);
     syn_assert(ok && reader_done(&r));
     home_clock(h, w->now_ms);
-    home_on(h, node + 1u, &m);
+    if (is_gateway(w, node)) {
+        gateway_receive(w, home, &m);
+    } else {
+        home_on(h, node + 1u, &m);
+    }
 }
 
 bool world_is_ready(struct world *w, const struct world_msg *m)
 {
-    return m->bytes[0] != MSG_REQUEST || home_is_active(home_now(w));
+    return m->bytes[0] == MSG_REQUEST ? home_is_active(home_now(w)) : !gateway_holds_value(w, m);
 }
 
 void world_deliver(struct world *w, uint32_t i, bool keep)
@@ -624,6 +639,7 @@ void world_crash(struct world *w, uint8_t node, uint8_t next, enum world_fate fa
     forget_node(w, node);
     cacher_free(w->cachers[node]);
     w->lives[node]++;
+    gateway_on_restart(w, node);
     cacher_open(w, node);
     if (w->home_node[w->n_homes - 1] == node) {
         uint32_t old = w->n_homes - 1;

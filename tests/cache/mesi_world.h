@@ -40,6 +40,7 @@ struct world_options {
     bool counts;                          /* writes look at the value they replace */
     bool short_leases;
     bool forces_lines;                    /* A write uses its line even without a copy, as when the copy expires just after routing. */
+    bool gateway;                         /* The last node is a gateway, which only reads (mesi_gateway.c). */
     uint64_t directory;                   /* keys at most; 0: no bound */
 };
 
@@ -67,6 +68,10 @@ struct world {
     uint32_t n_ops;
     struct world_write turn;              /* writes through of this turn of a node */
     bool in_turn;
+    /* These are used only with a gateway. */
+    uint64_t settled;                     /* The settled index. A newer value is held back in the bag. */
+    uint64_t lent_until_ms[WORLD_HOMES];  /* When the lease that a deposed home has lent ends. */
+    uint64_t silent_until_ms[WORLD_NODES]; /* A restarted node sends no REPORT before this time. */
     /* What must hold. A key's values are ordered by when memory (through) or owners (back) took them. */
     uint8_t order[WORLD_KEYS][WORLD_VALUES]; /* 0: not taken */
     uint8_t last_order[WORLD_KEYS];
@@ -105,7 +110,8 @@ void world_toggle_tracking(struct world *w, uint8_t node);
 void world_broken(struct world *w, const char *why);
 uint8_t world_newer(const struct world *w, uint8_t key, uint8_t a, uint8_t b);
 
-/* mesi_engine.c shares these functions of mesi_world.c. */
+/* mesi_engine.c and mesi_gateway.c share these functions of mesi_world.c. */
+void bag_add_msg(struct world *w, uint8_t to_home, uint8_t node, const struct cache_msg *m); /* Sends a message of a cacher or a home. */
 uint8_t op_new(struct world *w, uint8_t node, uint8_t key, bool write); /* Records a client's operation, and returns its cookie. */
 void bag_add_write(struct world *w, uint8_t kind, uint8_t node, const struct world_write *write); /* Sends a MSG_REQUEST or MSG_RESULT. */
 bool leads(const struct world_ref *r);                      /* Returns false for a deposed home. */

@@ -3,11 +3,12 @@
  * hold, here are the scenarios: who there is, what happened before, and how often each thing may happen.
  *
  *   test_mesi              each scenario to its end, or to its budget; fails when a cell of the tables that has a next state is used by none,
- *                          or when none reaches some case of the engine's write path (mesi_engine.c)
+ *                          or when none reaches some case of the engine's write path (mesi_engine.c) or of lending (mesi_gateway.c)
  *   test_mesi 0            each to its end, however long that takes
  *   test_mesi BUDGET [N]   states at most in each (only in the Nth) */
 #include "mesi_cover.h"
 #include "mesi_engine.h"
+#include "mesi_gateway.h"
 #include "mesi_walk.h"
 
 #include <stdio.h>
@@ -23,6 +24,8 @@
 #define ENGINE(n, k) {.nodes = n, .keys = k, .counts = true}
 #define ENGINE_SHORT(n, k) {.nodes = n, .keys = k, .short_leases = true}
 #define ENGINE_DIRECTORY(n, k, d) {.nodes = n, .keys = k, .counts = true, .directory = d}
+#define LENT(n, k) {.nodes = n, .keys = k, .counts = true, .gateway = true} /* n includes the gateway */
+#define LENT_DIRECTORY(n, k, d) {.nodes = n, .keys = k, .counts = true, .gateway = true, .directory = d}
 #define R [STEP_READ]
 #define WR [STEP_WRITE]
 #define DUP [STEP_DOUBLE]
@@ -150,6 +153,22 @@ static const struct scenario all[] = {
     {"back 2x2: a command over both keys", B(2, 2), B2, {R = 1, WR = 1, JOINT = 1}, 20000, 0},
     {"engine 3x1: all faults", ENGINE(3, 1), OWNED3, ALL_FAULTS, 20000, 0},
     {"engine 2x2: all faults", ENGINE(2, 2), W2, ALL_FAULTS, 20000, 0},
+    /* Below, the last node is a gateway. SHORT_LEASE and RENEWAL refer to its lease. */
+    {"lent 2x1: a copy, three reads, a write", LENT(2, 1), "r0e0g0", {R = 3, WR = 1}, 20000, 0},
+    {"lent 2x1: no copy, three reads, a write", LENT(2, 1), "r0e0g0e1", {R = 3, WR = 1}, 20000, 0},
+    {"lent 2x1: a recent write, two reads, a write", LENT(2, 1), "r0e0g0w0", {R = 2, WR = 1}, 20000, 0},
+    {"lent 2x1: duplicated and lost", LENT(2, 1), "r0e0g0e1", {R = 2, WR = 1, DUP = 1, DROP = 1}, 20000, 0},
+    {"lent 2x1: the lease expires", LENT(2, 1), "r0e0g0", {R = 1, WR = 1, SHORT_LEASE = 1}, 20000, 0},
+    {"lent 2x1: an invalidation is lost, the lease is renewed", LENT(2, 1), "r0e0g0", {WR = 1, DROP = 1, RENEWAL = 2, SHORT_LEASE = 1}, 20000, 0},
+    {"lent 2x1: a fetch, the lease expires", LENT(2, 1), "r0e0g0e1", {R = 2, WR = 1, SHORT_LEASE = 1}, 20000, 0},
+    {"lent 2x1: a script, expiry", LENT(2, 1), "r0e0g0", {R = 1, EXPIRE = 1, [STEP_SCRIPT] = 1}, 20000, 0},
+    {"lent 3x1: beside an owner", LENT(3, 1), "r0r1w1g0", {R = 2, WR = 1}, 20000, 0},
+    {"lent 3x1: a home change", LENT(3, 1), "r0e0g0", {R = 1, WR = 1, HOME = 1}, 20000, 0},
+    {"lent 3x1: a home change, the lease expires", LENT(3, 1), "r0e0g0", {WR = 1, HOME = 1, DROP = 1, SHORT_LEASE = 1}, 20000, 0},
+    {"lent 3x1: a crash", LENT(3, 1), "r0e0g0", {R = 1, WR = 1, CRASH = 1, SHORT_LEASE = 1}, 20000, 0},
+    {"lent 2x2: both keys in one entry, FLUSHALL", LENT(2, 2), "r0e0g0g1", {R = 1, CLEAR = 1, [STEP_PAIR] = 1}, 20000, 0},
+    {"lent 2x2: a directory of one", LENT_DIRECTORY(2, 2, 1), "r0e0g0", {R = 2, WR = 1}, 20000, 0},
+    {"lent 3x1: all faults", LENT(3, 1), "r0r1g0", {R = 2, WR = 1, DUP = 1, DROP = 1, RENEWAL = 1, SHORT_LEASE = 1, CRASH = 1, HOME = 1}, 20000, 0},
 };
 
 static double seconds(clock_t since)
@@ -206,6 +225,6 @@ int main(int argc, char **argv)
         }
     }
     printf("%llu states, %llu steps, %.0f s\n", (unsigned long long)sum.states, (unsigned long long)sum.steps, seconds(began));
-    uint32_t unused = only == 0 ? unused_cells() + engine_report_unreached() : 0;
+    uint32_t unused = only == 0 ? unused_cells() + engine_report_unreached() + gateway_report_unreached() : 0;
     return failed || (argc == 1 && unused > 0);
 }
