@@ -1,7 +1,8 @@
 /* libFuzzer: messages between cachers and homes. The first byte chooses: bytes as a peer's frame has them, which what is taken must be written from again; or
- * messages of any sense, made from the input, to a cacher that has ops under way and to a home that has transactions. Whatever a peer says, both stay whole. */
+ * messages of any sense, made from the input, to a cacher that has ops under way and to a home that has transactions. Whatever a peer says, both stay whole.
+ * In one mode, the cacher is a gateway's, and the home also receives the messages of three gateways, for which it has two slots. */
 #include "../cache/line_ops.h"
-#include "nodes/cache_node/coherence/home.h"
+#include "nodes/cache_node/coherence/lending.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 
@@ -15,7 +16,7 @@ static struct cacher *cacher;
 static struct home *home;
 static uint64_t now_ms, tickets, writes, last_txn;
 static struct buf written; /* key number each */
-static bool answered[COOKIES], write_back;
+static bool answered[COOKIES], write_back, lends;
 
 static slice_t key_of(uint8_t i)
 {
@@ -85,6 +86,9 @@ static void begin(bool back)
     struct cacher_io ci = {.run_command = line_op_run, .send = cacher_send, .reply = on_reply, .write = on_write};
     struct home_options ho = {.epoch = EPOCH, .lease_ms = 1000, .back = back, .keys_max = 3};
     struct home_io hi = {.send = home_send, .lookup = lookup, .flush = flush, .fence = fence, .hold = hold, .vouch = vouch, .release = release, .written = on_written};
+    co.borrows = lends;
+    co.short_lease_ms = lends ? GATEWAY_LEASE_MS : 0;
+    ho.gateway_slots = lends ? NODES - 1 : 0;
     hi.filling = back ? filling : NULL;
     hi.unfill = back ? unfill : NULL;
     hi.expiry_awaits = back ? NULL : expiry_awaits;
@@ -102,7 +106,7 @@ static void command(struct reader *r, uint64_t cookie)
 {
     static const enum line_op commands[] = {LINE_GET, LINE_APPEND, LINE_GETDEL, LINE_PERSIST};
     struct buf op = {0};
-    enum cache_access access = line_op_encode(&op, commands[reader_u8(r) % 4], SLICE_LIT("1"));
+    enum cache_access access = line_op_encode(&op, commands[reader_u8(r) % (lends ? 1 : 4)], SLICE_LIT("1"));
     slice_t key = key_of(reader_u8(r));
     cacher_op_at(cacher, cacher_place(cacher, 0, key), key, buf_slice(&op), access, cookie);
     buf_fini(&op);
@@ -127,8 +131,8 @@ static bool any_message(struct reader *r, struct cache_msg *m)
 {
     *m = (struct cache_msg){.kind = (uint8_t)(1 + reader_u8(r) % (CACHE_MSG_MAX - 1))};
     uint8_t bits = reader_u8(r);
-    m->grant = m->kind == CACHE_MSG_DATA ? (uint8_t)(1 + bits % 3) : 0;
-    m->dirty = m->kind == CACHE_MSG_ACK && (bits & 8);
+    m->grant = m->kind == CACHE_MSG_DATA ? (uint8_t)(1 + bits % (lends ? CACHE_GRANT_NONE : CACHE_GRANT_M)) : 0;
+    m->dirty = (m->kind == CACHE_MSG_ACK || (lends && m->kind == CACHE_MSG_GRANT)) && (bits & 8);
     m->epoch = bits & 16 ? reader_u8(r) : EPOCH;
     m->txn = bits & 32 ? reader_u8(r) : last_txn;
     m->seq = reader_u8(r);
@@ -186,7 +190,13 @@ static void step(struct reader *r, uint64_t *cookie)
         }
         break;
     default:
-        if (any_message(r, &m)) {
+        if (!any_message(r, &m)) {
+            break;
+        }
+        if (lends && what % 8 == 7) {
+            struct lending_terms terms = {.databases = 1, .until_ms = now_ms + (what & 128 ? 30 : 1000), .has_room = !(what & 64)};
+            home_on_gateway(home, 1 + what / 8 % NODES, &m, &terms);
+        } else {
             home_on(home, 1 + what / 8 % NODES, &m);
         }
     }
@@ -237,6 +247,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (data[0] % 3 == 0) {
         read_and_write(rest);
     } else {
+        lends = data[0] % 6 == 5;
         play(rest, data[0] % 3 == 1);
     }
     return 0;
