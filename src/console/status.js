@@ -2,7 +2,7 @@
 import { h } from './dom.js';
 import { link, refusals, views } from './event_stream.js';
 import { homeName, otherNodes } from './failover.js';
-import { clock, plural } from './format.js';
+import { clock, percent, plural } from './format.js';
 import { problemsOf, summaryOf, toleranceOf } from './health.js';
 import { rateOf, seriesOf } from './metric_samples.js';
 
@@ -32,6 +32,19 @@ function highest(metric, label = '') {
   return [...new Map(series.map(({ labels, last }) => [labels[label], last]))].sort();
 }
 
+/**
+ * Returns the sum of a counter over the members that report.
+ * @param {string} metric
+ */
+const sumOf = (metric) => [...seriesOf(metric)].reduce((sum, { last }) => sum + last, 0);
+
+/** Describes the use of the gateways' copies, or returns an empty string if they have none. */
+function copies() {
+  const [hits, misses] = [sumOf('synaxis_via_gateway_cache_hits_total'), sumOf('synaxis_via_gateway_cache_misses_total')];
+  const waits = plural(sumOf('synaxis_cache_gateway_waits_total'), 'wait');
+  return hits + misses ? `; copies: ${plural(hits, 'hit')} (${percent(hits / (hits + misses))}), ${plural(misses, 'miss', 'misses')}, ${waits} for a silent gateway` : '';
+}
+
 /** Renders the number of gateways, their releases and their problems, if there are any. */
 function gateways() {
   const releases = highest('synaxis_gateway_releases', 'version').map(([version, count]) => `, ${count} on ${version}`).join('');
@@ -42,7 +55,7 @@ function gateways() {
     ...highest('synaxis_gateway_old_secret_links').map(([, count]) => `The old secret is still used by ${plural(count, 'gateway')}.`),
   ];
   return [
-    ...highest('synaxis_gateway_links').map(([, count]) => h('p', { class: 'hint', id: 'gateways' }, `${plural(count, 'gateway')} linked${releases}${failed}`)),
+    ...highest('synaxis_gateway_links').map(([, count]) => h('p', { class: 'hint', id: 'gateways' }, `${plural(count, 'gateway')} linked${releases}${failed}${copies()}`)),
     ...(problems.length ? [h('p', { class: 'problems warn', id: 'gateway-problems' }, problems.join(' '))] : []),
   ];
 }

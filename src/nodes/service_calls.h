@@ -130,6 +130,13 @@ void cache_home_moved(struct node *n, struct node_group *g);
 /* Does a gateway's regular work for its cached copies, and returns its leases when it stops. */
 void cache_gateway_cron(struct node *n);
 
+/* Returns how many keys a gateway has read from its copies, and for how many keys of the databases with copies it has
+ * asked a leader. Both are 0 until copies are turned on, and never fall. */
+struct copy_counts {
+    uint64_t hits, misses;
+};
+struct copy_counts cache_gateway_counts(const struct node *n);
+
 /* Reports that this node's replica has been removed from the group, so its clients must be served from elsewhere.
  * Called after service.close_replica. */
 void services_replica_removed(struct node *n, struct node_group *g);

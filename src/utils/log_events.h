@@ -35,6 +35,7 @@
     X(DISK_STALL, "disk_stall", "The disk has stopped completing writes to the log, or completes them again.")         \
     X(PAUSE, "pause", "Work blocked this node for 200 ms or more, or the node lacks processor time.")                  \
     X(STORE_WAIT, "store_wait", "The Redis server of STATE_STORE=redis stopped responding, or responds again.")        \
+    X(GATEWAY_WAIT, "gateway_wait", "Writes waited for the lease of a gateway that had a copy and did not answer.")    \
     X(CLOCK, "clock", "This node's clock differs from those of the other nodes.")                                      \
     X(CLIENT_CLOSED, "client_closed", "The node closed a client connection, for the reason shown.")                    \
     X(CLIENT_REFUSED, "client_refused", "An unauthenticated client gave a wrong password or was disconnected.")        \

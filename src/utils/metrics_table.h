@@ -160,6 +160,10 @@
       "Cache leases that this node granted as a leader.")                                                              \
     X(CACHE_ACKS_OVERDUE_TOTAL, COUNTER, "synaxis_cache_acks_overdue_total", NONE,                                     \
       "Times that this node, as a leader, waited for a silent node until that node's lease expired.")                  \
+    X(CACHE_GATEWAY_WAITS_TOTAL, COUNTER, "synaxis_cache_gateway_waits_total", NONE,                                   \
+      "Times that this node, as a leader, delayed writes until the lease of a silent gateway expired.")                \
+    X(CACHE_GATEWAY_LEASES, GAUGE, "synaxis_cache_gateway_leases", NONE,                                               \
+      "Valid leases that this node has lent as a leader: one for each gateway and Raft group whose copies it uses.")   \
     X(CACHE_DIRECTORY_KEYS, GAUGE, "synaxis_cache_directory_keys", NONE,                                               \
       "Keys whose cached copies this node tracks as a leader.")                                                        \
     X(CACHE_MEMORY_KEYS, GAUGE, "synaxis_cache_memory_keys", NONE, "The number of keys.")                              \
@@ -268,6 +272,10 @@
       "The part of the synaxis_requests_total of gateways that they passed to this member.")                           \
     X(VIA_GATEWAY_LATENCY_SECONDS, SECONDS, "synaxis_via_gateway_operation_latency_seconds", OPERATION,                \
       "The part of the synaxis_operation_latency_seconds of gateways that they passed to this member.")                \
+    X(VIA_GATEWAY_CACHE_HITS_TOTAL, COUNTER, "synaxis_via_gateway_cache_hits_total", NONE,                             \
+      "Keys that gateways read from their own copies, as far as they passed the count to this member.")                \
+    X(VIA_GATEWAY_CACHE_MISSES_TOTAL, COUNTER, "synaxis_via_gateway_cache_misses_total", NONE,                         \
+      "Keys of databases with copies for which gateways asked a leader, as far as they passed the count to this member.")\
     X(REPORTS_TO_MEMBERS, GAUGE, "synaxis_reports_to_members", NONE,                                                   \
       "1 at a gateway whose requests the members count, else 0.")                                                      \
     X(IS_GATEWAY, GAUGE, "synaxis_is_gateway", NONE, "1 at a gateway, and 0 at a member.")                             \

@@ -231,7 +231,7 @@ static void home_open(struct world *w, uint8_t node)
     }
     w->home_refs[at] = (struct world_ref){w, (uint8_t)at};
     struct home_options o = {.epoch = ++w->epoch, .lease_ms = WORLD_LEASE_MS, .hash_key = 2, .back = w->o.back, .keys_max = w->o.directory, .gateway_slots = w->o.gateway};
-    struct home_io io = {&w->home_refs[at], from_home, lookup, on_flush, on_fence, on_hold, on_vouch, engine_release, NULL, NULL, NULL, NULL, NULL};
+    struct home_io io = {&w->home_refs[at], from_home, lookup, on_flush, on_fence, on_hold, on_vouch, engine_release, NULL, NULL, NULL, NULL, NULL, NULL};
     io.expiry_awaits = w->o.back ? NULL : engine_expiry_awaits;
     w->home_node[at] = node;
     w->homes[at] = home_new(&o, &io, w->now_ms, holders, n);

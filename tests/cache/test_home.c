@@ -97,7 +97,7 @@ static void on_settled(void *arg)
 static void home_is(bool back, const node_id_t *holders, uint32_t n)
 {
     struct home_options o = {.epoch = EPOCH, .lease_ms = LEASE_MS, .back = back, .unholds = true};
-    struct home_io io = {NULL, send, lookup, flush, fence, hold, vouch, release, on_written, NULL, NULL, NULL, on_settled};
+    struct home_io io = {NULL, send, lookup, flush, fence, hold, vouch, release, on_written, NULL, NULL, NULL, on_settled, NULL};
     if (home != NULL) {
         home_free(home);
     }

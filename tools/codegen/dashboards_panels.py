@@ -137,8 +137,13 @@ COVERAGE = Panel('Metrics coverage',
 CONSUMER_GROUP = f'{CLUSTER}, topic, consumer_group'
 GROUP_LEGEND = '{{topic}} / {{consumer_group}}'
 GATEWAY_READS = rate('synaxis_via_gateway_requests_total', of=',operation="cache_read"')
-READS = f"({rate('synaxis_cache_hits_total')} + {rate('synaxis_cache_misses_total')} + {GATEWAY_READS})"
-HIT_RATIO = f'{rate("synaxis_cache_hits_total")} / {READS}'
+GATEWAY_HITS, GATEWAY_MISSES = rate('synaxis_via_gateway_cache_hits_total'), rate('synaxis_via_gateway_cache_misses_total')
+COPY_READS = f'({GATEWAY_HITS} + {GATEWAY_MISSES})'
+# Hits and misses count keys, of which one request can read many, so the difference may be negative.
+OTHER_GATEWAY_READS = f'(clamp_min({GATEWAY_READS} - {COPY_READS}, 0) or {GATEWAY_READS})'
+HITS, MISSES = plus(rate('synaxis_cache_hits_total'), GATEWAY_HITS), plus(rate('synaxis_cache_misses_total'), GATEWAY_MISSES)
+READS = f'({HITS} + {MISSES} + {OTHER_GATEWAY_READS})'
+HIT_RATIO = f'{HITS} / {READS}'
 HEALTH = {'0': ('Healthy', 'green'), '1+': ('Unhealthy', 'red')}
 READY = {'0': ('not ready', 'red'), '1': ('ready', 'green')}
 
@@ -211,7 +216,7 @@ OVERVIEW: list[Panel | Row] = [
           ((held('synaxis_queue_backlog'), 'waiting'), (held('synaxis_queue_dead'), 'dead letters'))),
     Panel('Cache hit ratio',
           "The share of reads that were served from a cached copy. A miss asks the leader of the key's group, as does "
-          'every read through a gateway. The Cache dashboard has details.',
+          'a read through a gateway that keeps no copies. The Cache dashboard has details.',
           ((HIT_RATIO, 'hit ratio'),), unit='percentunit'),
     Row('Resources'),
     Panel('CPU',
@@ -386,8 +391,8 @@ CACHE: list[Panel | Row] = [
     COVERAGE,
     number('Hit ratio',
            'The share of reads that were served from a cached copy. If it is low with many evictions, raise CACHE_SIZE. '
-           'If it is low without them, keys are written about as often as they are read, or are read through gateways, '
-           'which keep no copies.',
+           'If it is low without them, keys are written about as often as they are read, or are read through gateways '
+           'that keep no copies of their database.',
            HIT_RATIO, ALL_NODES, unit='percentunit'),
     number('Reads',
            'Key reads per second, on all nodes and gateways.',
@@ -406,9 +411,9 @@ CACHE: list[Panel | Row] = [
            'Writes that a node failed to flush in time. This is always 0 unless CACHE_WRITE_POLICY=back.',
            total('synaxis_cache_writes_lost_total'), ALL_NODES, bounds=(1,)),
     Panel('Hits and misses',
-          "hits: served from a cached copy on the node. misses: fetched from the leader of the key's group. "
-          'through gateways: also fetched from the leader, because gateways keep no copies.',
-          ((rate('synaxis_cache_hits_total'), 'hits'), (rate('synaxis_cache_misses_total'), 'misses'), (GATEWAY_READS, 'through gateways')),
+          "hits: served from a cached copy on a node or gateway. misses: fetched from the leader of the key's group. "
+          'through gateways: other reads at gateways, such as those of databases without copies, which also ask the leader.',
+          ((HITS, 'hits'), (MISSES, 'misses'), (OTHER_GATEWAY_READS, 'through gateways')),
           unit='ops', stacked=True),
     Panel('Request latency (p99)',
           'The 99th percentile. A cache hit takes less than a millisecond.',
@@ -440,6 +445,18 @@ CACHE: list[Panel | Row] = [
     Panel('Expired keys',
           'Keys that were deleted because their TTL expired.',
           ((rate('synaxis_cache_memory_expired_total'), 'expired'),), unit='ops'),
+    Row('Copies at gateways'),
+    Panel('Hits and misses at gateways',
+          'Reads of keys in the databases that have gateway-copies turned on. A miss asks the leader, because the key '
+          'was written within the last second, is not copied yet, or the gateway has no lease.',
+          ((GATEWAY_HITS, 'hits'), (GATEWAY_MISSES, 'misses')), unit='ops', stacked=True),
+    Panel('Waits for silent gateways',
+          'Writes waited up to 0.2 s for a gateway that had a copy and did not answer. The log of the node shown names '
+          'that gateway.',
+          ((rate('synaxis_cache_gateway_waits_total', 'instance'), '{{instance}}'),), unit='ops'),
+    Panel('Leases of gateways',
+          'A gateway has one lease for each Raft group whose copies it has read in the last 2 s.',
+          ((total('synaxis_cache_gateway_leases'), 'leases'),)),
 ]
 
 CONSENSUS: list[Panel | Row] = [

@@ -3,6 +3,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/coherence/lending.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/replicated/command_row.h"
 #include "nodes/service_calls.h"
 
 /* A gateway renews a lease for this long after its last read, and keeps its copies for as long after an expiry. */
@@ -20,11 +21,29 @@ static uint32_t setting_of(const struct node *n)
     return n->opt.is_gateway ? cache_here(n)->eviction.policies.gateway_copies : 0;
 }
 
-bool borrowing_covers(struct node *n, slice_t key)
+static bool is_in_chosen_database(const struct node *n, slice_t key)
 {
     uint32_t databases = gateway_copies_databases(setting_of(n));
-    return databases != 0 && databases >> database_of(key) & 1 && !n->stopping &&
+    return databases != 0 && databases >> database_of(key) & 1;
+}
+
+bool borrowing_covers(struct node *n, slice_t key)
+{
+    return is_in_chosen_database(n, key) && !n->stopping &&
            cacher_want_lease(cache_here(n)->cacher, cache_group(n, key));
+}
+
+void borrowing_count_direct(struct node *n, const struct command *cmd, slice_t key)
+{
+    bool reads_string = cmd->traits & TRAIT_CACHED && !(cmd->traits & TRAIT_ANY_TYPE) && !(cmd->flags & CMD_WRITE);
+    cache_here(n)->gateway_copies.direct_reads += reads_string && is_in_chosen_database(n, key);
+}
+
+struct copy_counts cache_gateway_counts(const struct node *n)
+{
+    struct cacher_stats s;
+    cacher_stats(cache_here(n)->cacher, &s);
+    return (struct copy_counts){s.hits, s.misses + cache_here(n)->gateway_copies.direct_reads};
 }
 
 bool borrowing_receive(struct node *n, node_id_t from, const struct cache_msg *m)

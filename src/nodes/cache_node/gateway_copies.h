@@ -7,6 +7,7 @@
 #include "consensus/consensus.h"
 
 struct cacher_options;
+struct command;
 struct node;
 struct node_group;
 
@@ -23,6 +24,10 @@ struct gateway_copies {
     bool may_have_lent; /* An EPOCH has said that this member's previous process may have lent leases. */
     node_id_t sender;   /* at a gateway, the member whose message is being handled */
     bool has_returned;  /* The gateway is stopping, and has returned its leases. */
+    /* At a gateway, the reads of keys in databases with copies that went to a leader without passing the cacher. */
+    uint64_t direct_reads;
+    /* The members' part of a gateway's keyspace_hits and keyspace_misses. */
+    uint64_t members_hits, members_misses;
 };
 
 /* --- At a member (gateway_lending.c) */
@@ -43,8 +48,14 @@ void lending_end(struct node *n, struct node_group *g);
  * (GC1). It then asks those gateways to drop them. The new home repeats its EPOCH until it gets the REPORT. */
 bool lending_withholds_report(struct node *n, const struct cache_msg *report);
 
+/* Returns the number of valid leases that this node's current homes have lent. */
+uint32_t lending_count_leases(const struct node *n);
+
 /* Returns true while a gateway has a valid lease from this node. */
 bool lending_has_leases(const struct node *n);
+
+/* Implements home_io.waited, by logging the gateway's name. `arg` is a struct group_cache. */
+void lending_log_wait(void *arg, node_id_t gateway);
 
 /* On a leader, warns if a silent gateway could delay a database that has no copies at gateways. */
 void lending_check_neighbours(struct node *n, struct node_group *g);
@@ -57,6 +68,10 @@ void borrowing_set_options(struct cacher_options *o);
 /* Returns true if this node is a gateway that may now read the key through its cacher. If only the lease is missing, it
  * asks for one. */
 bool borrowing_covers(struct node *n, slice_t key);
+
+/* Counts a miss if this node is a gateway, and a copy could have answered a command that it sends to the leader without
+ * trying its cacher. */
+void borrowing_count_direct(struct node *n, const struct command *cmd, slice_t key);
 
 /* Handles a message from a member. Returns false if a home does not send it. */
 bool borrowing_receive(struct node *n, node_id_t from, const struct cache_msg *m);

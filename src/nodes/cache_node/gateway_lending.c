@@ -103,13 +103,19 @@ static void on_report(struct node *n, node_id_t from, const struct cache_msg *m)
     }
 }
 
-bool lending_has_leases(const struct node *n)
+uint32_t lending_count_leases(const struct node *n)
 {
-    bool found = false;
+    uint32_t count = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct home *h = group_cache(&n->groups[i])->home;
-        found |= h != NULL && home_lent_leases(h, n->now_ms) > 0;
+        count += h != NULL ? home_lent_leases(h, n->now_ms) : 0;
     }
+    return count;
+}
+
+bool lending_has_leases(const struct node *n)
+{
+    bool found = lending_count_leases(n) > 0;
     for (uint32_t i = 0; i < copies_of(n)->n_former; i++) {
         found |= copies_of(n)->former[i].until_ms > n->now_ms;
     }
@@ -154,6 +160,16 @@ bool lending_receive(struct node *n, node_id_t from, const struct cache_msg *m)
     bool ok = home_on_gateway(h, from, m, &terms);
     settled_advance(n, g);
     return ok;
+}
+
+void lending_log_wait(void *arg, node_id_t gateway)
+{
+    const struct group_cache *q = arg;
+    const struct gateway *w = gateway_find(q->n, gateway);
+    node_log(q->n, LOG_WARN, ABOUT_GROUP(GATEWAY_WAIT, q->group),
+             "group %u: writes waited for the lease of gateway %s (number %u), which had a copy and did not answer; "
+             "check whether it is overloaded, frozen or cut off",
+             q->group, w != NULL ? w->peer.member.name : "?", gateway);
 }
 
 void lending_check_neighbours(struct node *n, struct node_group *g)

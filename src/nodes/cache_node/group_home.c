@@ -215,6 +215,7 @@ struct home_io cache_home_asks(struct group_cache *q)
         io.unfill = home_unfill;
         io.settled = home_settled;
     } else {
+        io.waited = lending_log_wait;
         io.expiry_awaits = home_expiry_awaits; /* With write-back, a read waits for every proposed write of its key. */
     }
     return io;

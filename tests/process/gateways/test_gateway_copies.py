@@ -133,6 +133,9 @@ def test_a_frozen_gateway_delays_a_write_and_then_reads_the_new_value():
 
         # On a busy machine, the lease may have expired before the write arrives.
         wait_for('a write that waits', write_waits_for_the_lease, timeout=90)
+        member = cluster.nodes[0]
+        assert member.metric('synaxis_cache_gateway_waits_total') > 0
+        wait_for('the name in the log', lambda: f'writes waited for the lease of gateway {gateway.name} ' in member.log())
 
 
 def test_readers_see_no_stale_value_while_leaders_fail():

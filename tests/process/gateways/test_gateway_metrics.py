@@ -3,6 +3,7 @@ import contextlib
 import json
 import re
 
+from gateways.test_gateway_copies import cache, in_database, stats, turn_on
 from harness import Node, expect_error, free_port, tls_settings, wait_for, wait_raised
 from resp import encode
 from support.gateways import FrameRelay, GatewayCluster, behind_gateways
@@ -10,6 +11,7 @@ from support.monitoring import RULES, Prometheus, as_grafana, dashboards
 from traits import traits
 
 REQUESTS, LATENCY = 'synaxis_via_gateway_requests_total', 'synaxis_via_gateway_operation_latency_seconds_count'
+HITS, MISSES = 'synaxis_via_gateway_cache_hits_total', 'synaxis_via_gateway_cache_misses_total'
 
 
 def total(nodes: list[Node], name: str, labels: str) -> int:
@@ -65,6 +67,40 @@ def test_a_batch_that_a_link_loses_is_sent_again() -> None:
             expect_error('LIMIT', client.cmd, 'LOCK.INFO', 'x' * 100_000)
             wait_for('the batch to be lost', lambda: relay.swallowed is None)
         wait_for('the batch', lambda: total([member], REQUESTS, 'status="limit"') == 1 == reads(member))
+
+
+@traits(tier='extended')
+def test_each_read_of_a_database_with_copies_is_one_hit_or_miss() -> None:
+    with behind_gateways(members=1) as (cluster, gateway):
+        wait_for('a poll', lambda: gateway.metric('synaxis_reports_to_members') == 1)
+        admin, reader = turn_on(cluster), in_database(gateway)
+        admin.cmd('MSET', '{k}a', 1, '{k}b', 2)
+        admin.cmd('HSET', 'hash', 'field', 1)
+        cache(reader, '{k}a', '{k}b')
+        wait_for('a lease', lambda: reader.cmd('GET', '{k}a') and total(cluster.all, 'synaxis_cache_gateway_leases', '') > 0)
+
+        def counted() -> tuple[int, int]:
+            """Returns the members' hits and misses, once they have the batches of all reads so far."""
+            done = total([gateway], 'synaxis_requests_total', 'operation="cache_read"')
+            wait_for('all batches', lambda: total(cluster.all, REQUESTS, 'operation="cache_read"') >= done)
+            return total(cluster.all, HITS, ''), total(cluster.all, MISSES, '')
+
+        before = counted()
+        expect_error('WRONGTYPE', reader.cmd, 'GET', 'hash')
+        assert reader.cmd('EXISTS', '{k}a') == 1
+        for _ in range(20):
+            assert reader.cmd('GET', '{k}a') == '1'
+        with in_database(gateway, proto=3) as tracker:
+            tracker.cmd('CLIENT', 'TRACKING', 'ON')
+            assert tracker.cmd('GET', '{k}a') == '1' and tracker.cmd('MGET', '{k}a', '{k}b') == ['1', '2']
+        read(gateway, 50)
+        hits, misses = counted()
+        assert hits == stats(reader)['hits'] and hits + misses - sum(before) == 1 + 20 + 3
+
+        def keyspace_hits(node: Node) -> int:
+            with node.client() as client:
+                return sum(map(int, re.findall(r'keyspace_hits:(\d+)', client.cmd('INFO', 'stats'))))
+        wait_for("the gateway's own hits", lambda: keyspace_hits(gateway) > sum(map(keyspace_hits, cluster.all)))
 
 
 def test_members_show_the_certificates_and_consumers_of_gateways() -> None:

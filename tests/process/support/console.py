@@ -7,9 +7,35 @@ import subprocess
 import tempfile
 import threading
 
-from harness import ROOT, SLOW, Cluster, Skip, network_interfaces
+from harness import ROOT, SLOW, Cluster, Skip, network_interfaces, retry, wait_for, wait_raised
+from resp import as_map
 
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console', 'node_modules')
+
+
+def use_copies(cluster):
+    """Makes the first gateway read a key from its copy, and a write of that key wait for the gateway."""
+    wait_raised(cluster)
+    gateway = cluster.gateways[0]
+    with cluster.nodes[0].client(timeout=60) as admin, gateway.client(timeout=60) as reader:
+        retry(admin.cmd, 'CONFIG', 'SET', 'gateway-copies-db0', 'yes')
+
+        def hits_after_read():
+            retry(reader.cmd, 'GET', 'k')
+            return as_map(reader.cmd('CACHE.STATS'))['hits']
+
+        def write_waits():
+            before = hits_after_read()
+            wait_for('a hit', lambda: hits_after_read() > before, timeout=60)
+            gateway.freeze()
+            retry(admin.cmd, 'SET', 'k', 'v')
+            gateway.signal(signal.SIGCONT)
+            return any(node.metric('synaxis_cache_gateway_waits_total') for node in cluster.nodes)
+
+        # On a busy machine, the lease may have expired before the write arrives.
+        wait_for('a write that waits', write_waits, timeout=90)
+
+
 # What a script can do to the cluster with fault() of browser.mjs. Those on gateways need a ProxiedGatewayCluster with
 # GATEWAY_SECRET_OLD, and the last three a ProxiedCluster.
 FAULTS = {
@@ -17,6 +43,7 @@ FAULTS = {
     'freeze': lambda cluster, node: node.signal(signal.SIGSTOP),
     'restart': lambda cluster: cluster.start(),
     'start-gateway': lambda cluster: cluster.gateway(GATEWAY_SECRET=cluster.all[0].env['GATEWAY_SECRET_OLD']),
+    'use-copies': use_copies,
     'cut-gateway': lambda cluster, node: cluster.break_link(cluster.gateways[0], node, 'reset'),
     'kill-gateway': lambda cluster: next(gateway for gateway in cluster.gateways if gateway.alive()).kill(),
     'cut': lambda cluster, a, b: [cluster.proxy.set(one.name, other.name, hold=True) for one, other in ((a, b), (b, a))],

@@ -1,7 +1,10 @@
 /* Implements gateway_metrics.h. A poll has its u64 number. The reply repeats that, and has a u8 count of u64 gauges,
  * followed by the batch. A record of the batch has a u8 operation, and then either a u8 request type and the status as
  * text, or LATENCY and a u8 cell of the histogram. It ends with the u64 increase. The status is text because releases
- * number the error words differently. */
+ * number the error words differently.
+ *
+ * A record with COPIES in place of the request type counts reads of the gateway's copies, and its next u8 is 0 for hits
+ * or 1 for misses. Release 0.10.0 would reject it, but there are no such reads before cluster version 13. */
 #include "nodes/base_node/gateways/gateway_metrics.h"
 
 #include "nodes/base_node/members.h"
@@ -15,7 +18,8 @@
 #include <stdlib.h>
 
 /* Measuring the gauges visits every connection, so the polls of MEASURE_MS share one measurement. */
-enum { LATENCY = UINT8_MAX, MEASURE_MS = 1000, MILLION = 1000000, OTHER_STATUS = METRIC_STATUS_COUNT - 1 };
+enum { MEASURE_MS = 1000, MILLION = 1000000, OTHER_STATUS = METRIC_STATUS_COUNT - 1 };
+enum { LATENCY = UINT8_MAX, COPIES = UINT8_MAX - 1 };
 enum { LATENCY_CELLS = (int)METRIC_OPERATION_COUNT * METRIC_HISTOGRAM_CELLS };
 
 /* How each gauge is shown: its field in INFO, and the metric with the sum, the highest or the earliest value. */
@@ -41,6 +45,7 @@ static const struct {
 struct gateway_metrics {
     /* The values up to which the counters have been put into batches. */
     uint64_t requests[METRIC_LABEL_CELLS_REQUEST_STATUS], latencies[LATENCY_CELLS];
+    struct copy_counts copies;
     uint64_t gauges[GATEWAY_GAUGES], measure_ms;
     /* By index in node.peers: the latest batch, and its number. */
     struct sent_batch {
@@ -73,6 +78,16 @@ static void measure(struct node *n, uint64_t *gauges)
     }
 }
 
+static void put_copies(struct buf *out, bool are_misses, uint64_t increase)
+{
+    if (increase != 0) {
+        buf_put_u8(out, METRIC_OPERATION_CACHE_READ);
+        buf_put_u8(out, COPIES);
+        buf_put_u8(out, are_misses);
+        buf_put_u64(out, increase);
+    }
+}
+
 /* Replaces the records in `out` by those of the requests that are in no batch yet. */
 static void take_batch(struct node *n, struct buf *out)
 {
@@ -101,6 +116,10 @@ static void take_batch(struct node *n, struct buf *out)
             g->latencies[i] = latencies[i];
         }
     }
+    struct copy_counts copies = cache_gateway_counts(n);
+    put_copies(out, false, copies.hits - g->copies.hits);
+    put_copies(out, true, copies.misses - g->copies.misses);
+    g->copies = copies;
 }
 
 static void send_batch(struct node *n, struct node_peer *to, const struct sent_batch *batch)
@@ -184,6 +203,10 @@ static void read_record(struct reader *r, uint64_t *cells)
         uint32_t cell = reader_u8(r);
         r->ok &= cell < METRIC_HISTOGRAM_CELLS;
         at = METRIC_AT_VIA_GATEWAY_LATENCY_SECONDS + operation * METRIC_HISTOGRAM_CELLS + cell;
+    } else if (type == COPIES) {
+        uint32_t are_misses = reader_u8(r);
+        r->ok &= are_misses <= 1;
+        at = are_misses ? METRIC_AT_VIA_GATEWAY_CACHE_MISSES_TOTAL : METRIC_AT_VIA_GATEWAY_CACHE_HITS_TOTAL;
     } else {
         enum error_word word;
         slice_t text = reader_bytes(r);

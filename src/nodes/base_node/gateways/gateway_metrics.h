@@ -1,8 +1,8 @@
 /* Passes a gateway's metrics to the members, so that scraping the members is enough.
  *
  * Each member polls its gateways with every keepalive. The reply has the gateway's gauges, and a batch of the requests
- * that it has completed since its last reply to any member. So all members show the same gauges, and each request is
- * counted by one of them.
+ * that it has completed since its last reply to any member, with their hits and misses. So all members show the same
+ * gauges, and each request is counted by one of them.
  *
  * A poll has a number, which the member advances when it has counted the reply. A gateway answers a repeated number
  * with the same batch, so a broken link neither loses nor doubles it. A member that has restarted, or has forgotten the

@@ -47,6 +47,8 @@ struct home_io {
     /* through; may be NULL. If the key has expired, but unapplied entries could still prevent that, returns the index of the last one. Otherwise returns 0. */
     uint64_t (*expiry_awaits)(void *arg, slice_t key);
     void (*settled)(void *arg);        /* back; may be NULL. A key that is reserved has no owner any more: who waits for it may ask again */
+    /* May be NULL. Reports that writes have waited until this gateway's lease expired. */
+    void (*waited)(void *arg, node_id_t gateway);
 };
 
 struct home;

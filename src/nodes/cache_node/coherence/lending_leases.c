@@ -128,6 +128,9 @@ void lending_timers(struct home *h)
         struct borrower *b = &l->borrowers[i];
         if (borrower_owes(b) && b->until_ms <= h->now_ms) {
             h->stats.gateway_waits++;
+            if (h->io.waited != NULL) {
+                h->io.waited(h->io.arg, b->node);
+            }
             b->barred_ms = h->now_ms + GATEWAY_BAR_MS;
         } else if (borrower_owes(b)) {
             l->due_ms = min_u64(l->due_ms, b->until_ms);

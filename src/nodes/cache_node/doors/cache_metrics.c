@@ -43,6 +43,7 @@ static void fill_homes(struct metrics *m, const struct home_stats *h)
     metrics_set(m, METRIC_CACHE_FENCES_TOTAL, h->fences);
     metrics_set(m, METRIC_CACHE_LEASES_GRANTED_TOTAL, h->leases);
     metrics_set(m, METRIC_CACHE_ACKS_OVERDUE_TOTAL, h->overdue);
+    metrics_set(m, METRIC_CACHE_GATEWAY_WAITS_TOTAL, h->gateway_waits);
     metrics_set(m, METRIC_CACHE_DIRECTORY_KEYS, h->keys);
 }
 
@@ -63,6 +64,7 @@ void cache_metrics(struct node *n, struct buf *out)
     cache_led_counts(n, &led);
     fill_lines(m, &s);
     fill_homes(m, &k.home);
+    metrics_set(m, METRIC_CACHE_GATEWAY_LEASES, lending_count_leases(n));
     metrics_set(m, METRIC_CACHE_MEMORY_KEYS, led.keys);
     metrics_set(m, METRIC_CACHE_MEMORY_BYTES, k.memory.bytes);
     metrics_set(m, METRIC_CACHE_MEMORY_BOUND_BYTES, k.memory.bound);
@@ -197,8 +199,12 @@ void cache_info_counters(struct node *n)
         total[COUNTER_EXPIRED_KEYS] = cluster->expired;
         total[COUNTER_EXPIRED_FIELDS] = cluster->expired_fields;
         total[COUNTER_EVICTED_KEYS] = cluster->evicted;
-        total[COUNTER_KEY_HITS] = cluster->hits;
-        total[COUNTER_KEY_MISSES] = cluster->misses;
+        /* The totals also count the reads from this gateway's copies, so only the members' part is replaced. */
+        struct gateway_copies *c = &cache_here(n)->gateway_copies;
+        total[COUNTER_KEY_HITS] += cluster->hits - c->members_hits;
+        total[COUNTER_KEY_MISSES] += cluster->misses - c->members_misses;
+        c->members_hits = cluster->hits;
+        c->members_misses = cluster->misses;
         return;
     }
     cache_counts(n, &k);

@@ -312,6 +312,7 @@ void engine_read(struct node *n, const char *command, slice_t key, uint64_t cook
     slice_t step = encode_step(n, &e, 0);
     const struct right_wait *fill = cache_ask_find(cache_doors(n), cookie)->right;
     if ((cache_here(n)->lacks_copies && !borrowing_covers(n, key)) || (fill != NULL && !right_may_use_line(n, fill))) {
+        borrowing_count_direct(n, e.cmd, key);
         engine_enqueue(n, &e, step, cookie, 0);
     } else {
         run_on_line(n, e.cmd, cache_place(n, key), key, step, cookie, true);
@@ -548,6 +549,9 @@ static void submit_to_leader(struct call *c, const struct engine_call *e, const 
 {
     if (e->join == NULL && !(route_lines_are_done(c) && route_tracked_copies_are_here(c, e))) {
         return;
+    }
+    if (keys->n == 1 && !e->together) {
+        borrowing_count_direct(c->n, e->cmd, keys->first);
     }
     struct begun_command begun = begin_command(c, e);
     enqueue(c->n, e, keys, begun.step, begun.cookie, client_flags(c->conn));

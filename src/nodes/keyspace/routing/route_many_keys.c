@@ -65,6 +65,7 @@ static void read_at_leader(struct call *c)
     for (uint32_t i = 1; i < c->argc; i++) {
         if (route_avoids_copies(c, c->argv[i])) {
             cache_here(c->n)->reads++; /* A fetch would have counted the read. */
+            borrowing_count_direct(c->n, e.cmd, c->argv[i]);
         } else {
             cache_fetch(c->n, gets ? "STRLEN" : c->cmd->name, c->argv[i]);
         }
