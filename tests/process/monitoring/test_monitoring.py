@@ -30,7 +30,7 @@ SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)
 # These panels may show only zeros during a short, healthy run.
 QUIET = ('Snapshots', 'Uncommitted entries', 'Groups without a leader', 'Nodes not ready', 'Failed requests', 'Full disks', 'Writes lost', 'Unresponsive nodes',
          'PBFT rejected messages', 'Diverged replicas', 'Expiring certificates', 'Largest replication lag', 'Replication lag', 'Metrics coverage',
-         'Nodes not reporting', 'Unreachable peers', 'Failed requests at gateways', 'Gateway problems')
+         'Nodes not reporting', 'Unreachable peers', 'Failed requests at gateways', 'Gateway problems', 'Waits for silent gateways')
 
 
 def queries():
@@ -108,6 +108,14 @@ def use_cache(nodes):
         client.close()
 
 
+def use_copies(prometheus, node, gateway):
+    with node.client() as admin, gateway.client() as reader:
+        retry(admin.cmd, 'CONFIG', 'SET', 'gateway-copies-db1', 'yes')
+        reader.cmd('SELECT', 1)
+        scraped = 'synaxis_via_gateway_cache_hits_total > 0 and on () synaxis_cache_gateway_leases > 0'
+        wait_for('hits and a lease to be scraped', lambda: retry(reader.cmd, 'GET', 'k') is None and prometheus.now(scraped), 60)
+
+
 def publish_again(prometheus, *nodes):
     """Publishes more messages once the topic's series has been scraped, so that the series has a non-zero rate."""
     def seen():
@@ -180,6 +188,7 @@ def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
         with gateway.client() as client:
             retry(client.cmd, 'GET', 'k')
             wait_for("the gateway's connection to be scraped", lambda: any(prometheus.now('synaxis_gateway_connections').values()))
+        use_copies(prometheus, raft.nodes[0], gateway)
         for nodes in (raft.nodes, pbft.all):
             use_cache(nodes)
             use_locks(nodes)
