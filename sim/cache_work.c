@@ -15,6 +15,9 @@
 enum { THINK_US_MEAN = 40000, GIVE_UP_US = 9000000, PIPELINE_MAX = 8, TTL_MS_MIN = 50, TTL_MS_MAX = 3000, TOKENS = 40, LEFT_BEHIND_US = 20000000,
        PIECE_BYTES = RESP_SHORT_BYTES /* shorter commands are read without a look at bounds */, MORE_BYTES = 3000, LARGE_EVERY = 3 };
 
+/* With --copies, nobody writes in the first part of each period, so that keys are lent to gateways. */
+enum { COPIES_PERIOD_US = 3000000, COPIES_QUIET_US = 2000000 };
+
 static void draw_options(struct sim *s, struct sim_cache *q)
 {
     static const uint32_t entries[] = {3, 8, 8, 16, 64}, leases[] = {300, 500, 1000, 1000, 2000}, flushes[] = {50, 100, 300, 1000};
@@ -289,6 +292,20 @@ static void scratch(struct sim *s, struct sim_client *c)
     }
 }
 
+static void set_copies(struct sim *s, struct sim_client *c, bool on)
+{
+    uint64_t op = op_new(s, c, OP_ADMIN, 0);
+    s->ops[op].lock_id = FAULT_COUNT;
+    s->ops[op].token = on;
+    op_send(s, c, op);
+}
+
+static void only_read(struct sim *s, struct sim_client *c)
+{
+    bool reads_all = prng_chance(&c->prng, 100000);
+    wait_for(s, c, reads_all ? several_new(s, c, CSIM_FORM_MGET, CSIM_GET, 0, CSIM_SCRATCH_AT) : one_new(s, c, CSIM_GET, some_key(s, c)));
+}
+
 static void act(struct sim *s, struct sim_client *c)
 {
     uint64_t r = prng_below(&c->prng, 1000);
@@ -385,6 +402,13 @@ void cache_next(struct sim *s, struct sim_client *c)
     if (chance(s, FAULT_CLIENT_FLOOD)) {
         fire(s, FAULT_CLIENT_FLOOD);
         pipeline(s, c, SIM_EXPECT_MAX / 2);
+        return;
+    }
+    if (s->o.copies && prng_chance(&c->prng, 100000)) {
+        set_copies(s, c, prng_chance(&c->prng, 980000));
+    }
+    if (s->o.copies && s->now_us % COPIES_PERIOD_US < COPIES_QUIET_US) {
+        only_read(s, c);
         return;
     }
     fill_next(s, c);

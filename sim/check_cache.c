@@ -96,7 +96,12 @@ static void check_line(struct sim *s, struct sim_node *n, uint32_t k, uint64_t n
     struct csim_line *was = &s->cache->lines[n->index][k];
     struct cacher_view v;
     node_cache_line(n->node, slice_str(s->cache->keys[k].name), now_ms, &v);
-    if (v.state != MESI_I && (is_alone(v.state) || is_shared(v.state))) {
+    if (n->opt.is_gateway) {
+        /* Under write-through, a member may own a key of which gateways have copies (gateway-copies.md, "Writing"). */
+        if (is_alone(v.state) || v.dirty) {
+            sim_fail(s, "GC3: gateway n%u has %s in %s", n->index + 1, s->cache->keys[k].name, MESI_STATE_NAMES[v.state]);
+        }
+    } else if (v.state != MESI_I && (is_alone(v.state) || is_shared(v.state))) {
         check_alone(s, n, k, (uint8_t)v.state);
     }
     if (v.orphan && !was->orphan) {

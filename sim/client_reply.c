@@ -121,7 +121,13 @@ static void admin_write(struct sim *s, const struct sim_op *o, struct buf *out)
         operators_write(o, out);
         return;
     }
-    if (o->lock_id == FAULT_OP_TRANSFER) {
+    if (o->lock_id == FAULT_COUNT) { /* This is no fault: it turns the copies at gateways on or off. */
+        buf_append_str(out, "*4\r\n");
+        put(out, "CONFIG");
+        put(out, "SET");
+        put(out, "gateway-copies-db0");
+        snprintf(text, sizeof text, "%s", o->token != 0 ? "yes" : "no");
+    } else if (o->lock_id == FAULT_OP_TRANSFER) {
         buf_append_str(out, "*3\r\n");
         put(out, "CLUSTER.TRANSFER");
         put_number(out, o->token);

@@ -151,6 +151,7 @@ struct sim_options {
     bool types;            /* each node has a NODE_TYPE; without it a share of the seeds has them */
     bool spread;           /* Topics are spread over the groups. Otherwise a third of the seeds colocate them. */
     bool gateways;         /* Clients also connect through gateways (gateways_scenario.h). */
+    bool copies;           /* The gateways keep copies of strings. */
     bool recovery;         /* Faults also strike during starts and transfers (recovery_faults.h). */
     const char *old_data;  /* The folder with the images on which the nodes start (old_data_scenario.h), or NULL. */
     bool lite;             /* fewer clients, groups and requests: for many seeds */
@@ -190,6 +191,7 @@ struct sim_result {
     uint64_t messages, evicted; /* that subscribers received; keys */
     uint64_t upgrades;     /* rolling upgrades that were completed while faults happened */
     uint64_t gateway_replies; /* The number of times that a gateway wrote to a client. */
+    uint64_t gateway_hits;    /* The number of reads that gateways answered from their copies. */
     uint64_t episodes, episodes_abandoned, episode_replies; /* See replies/episode.h. */
     uint64_t forged;       /* operations that a lying node made */
     uint64_t snapshots, installs, read_back, elections, restarts, answers_ok, answers_error, answers_uncertain;

@@ -160,6 +160,9 @@ struct sim_node {
     bool has_misread; /* A read of this life may have returned wrong bytes, although the disk has the right ones. */
     uint64_t turns;
     struct long_step long_step;
+    struct {
+        uint64_t life, epoch, end_ms;
+    } longest_lease[SIM_GROUPS_MAX]; /* The latest end of its cache lease in each group (check_lent_leases.c). */
 };
 
 enum op_kind {

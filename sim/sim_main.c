@@ -101,7 +101,7 @@ static void print_usage(FILE *f)
     fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace|collections|replies] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...] [--keyspace single|sharded] [--spread] [--scenario NAME]\n"
-          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways] [--old-data FOLDER]\n"
+          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways [--copies]] [--old-data FOLDER]\n"
           "                   [--unwell any|slow-cpu|full-disk|slow-disk|lossy-link|one-way-link|crash-loop|wrong-clock|former-disk|lies]\n"
           "                   [--twice] [--canary NAME] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
@@ -156,8 +156,8 @@ static bool act_bits(const char *list, uint32_t *bits)
 
 static bool take_flag(struct command *c, const char *a)
 {
-    bool *flags[] = {&c->o.costs, &c->o.types, &c->o.spread, &c->o.lite, &c->o.recovery, &c->o.gateways, &c->o.ample, &c->o.trace, &c->o.verbose, &c->twice, &c->quiet, &c->list_faults};
-    const char *names[] = {"--costs", "--types", "--spread", "--lite", "--recovery", "--gateways", "--ample", "--trace", "--verbose", "--twice", "--quiet", "--list-faults"};
+    bool *flags[] = {&c->o.costs, &c->o.types, &c->o.spread, &c->o.lite, &c->o.recovery, &c->o.gateways, &c->o.copies, &c->o.ample, &c->o.trace, &c->o.verbose, &c->twice, &c->quiet, &c->list_faults};
+    const char *names[] = {"--costs", "--types", "--spread", "--lite", "--recovery", "--gateways", "--copies", "--ample", "--trace", "--verbose", "--twice", "--quiet", "--list-faults"};
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         if (strcmp(a, names[i]) == 0) {
             *flags[i] = true;
@@ -325,6 +325,9 @@ static const char *parse(struct command *c, int argc, char **argv)
     }
     if (c->o.gateways && (consensus_is_bft(c->o.protocol) || c->o.nodes > SIM_SMALL_NODES_MAX || c->o.costs)) {
         return "--gateways needs Raft on up to 9 nodes, and no --costs";
+    }
+    if (c->o.copies && !replies_are_staged(&c->o) && (!c->o.gateways || c->o.work != SIM_WORK_CACHE)) {
+        return "--copies needs --gateways and --work cache";
     }
     bool shapes_cluster = c->o.nodes != 0 || c->o.groups != 0 || c->o.types || c->o.gateways || c->o.acts != 0;
     if (c->o.old_data != NULL && (shapes_cluster || c->o.unwell != UNWELL_NONE || c->o.diverge != DIVERGE_NOBODY || c->o.work == SIM_WORK_REPLIES)) {
@@ -569,7 +572,7 @@ static void print_text(const struct command *c, const struct totals *t, double t
            (unsigned long long)s->holes);
     printf("episodes %llu, of which abandoned %llu; their replies %llu\n", (unsigned long long)s->episodes,
            (unsigned long long)s->episodes_abandoned, (unsigned long long)s->episode_replies);
-    printf("replies of gateways %llu\n", (unsigned long long)s->gateway_replies);
+    printf("replies of gateways %llu; hits in their copies %llu\n", (unsigned long long)s->gateway_replies, (unsigned long long)s->gateway_hits);
     printf("sessions ended %llu, of which by time %llu; operations that a lying node forged %llu\n", (unsigned long long)s->sessions,
            (unsigned long long)s->sessions_by_time, (unsigned long long)s->forged);
     printf("units of the command engine %llu, of which deferred %llu; writes without an entry %llu; rolling upgrades under faults %llu\n", (unsigned long long)s->units,

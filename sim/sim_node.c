@@ -5,8 +5,10 @@
  *
  * Invariants: N1 no event reaches a node that is down, nor one of another life. N2 events to one node keep their order while it is
  * busy. N3 effects are carried out in list order, and what follows a death in the list never happens. */
+#include "checks/check_lent_leases.h"
 #include "checks/check_succession.h"
 #include "faults/operators.h"
+#include "replies/copies_scenarios.h"
 #include "replies/greedy_forms.h"
 #include "scenarios/gateways_scenario.h"
 #include "scenarios/old_data_scenario.h"
@@ -92,6 +94,7 @@ static void options_fill(struct sim *s, struct sim_node *n)
     cache_options(s, o);
     costs_options(s, o);
     gateways_options(s, o);
+    copies_options(s, o);
     if (consensus_is_bft(s->o.protocol) && n->index > 0) { /* they say when all make a snapshot, and what is in it */
         o->log_bytes_least = s->nodes[0].opt.log_bytes_least;
         o->queue_chunk_bytes = s->nodes[0].opt.queue_chunk_bytes;
@@ -277,6 +280,7 @@ void sim_node_give(struct sim *s, struct sim_node *n, struct event *ev)
     succession_check_step(s, n, before);
     s->applying = NULL;
     cache_check_step(s, n);
+    lent_leases_check_step(s, n);
     old_data_on_step(s, n);
     if (ev->type != EV_TURN_END && !n->turn_pending) {
         n->turn_pending = true;
@@ -484,6 +488,7 @@ void start_clocks(struct sim *s, struct sim_node *n)
         fire(s, FAULT_CLOCK_DRIFT);
         n->rate_ppm = (int64_t)prng_range(&s->prng, 0, 20000) - 10000;
     }
+    copies_drift(s, n);
 }
 
 static void start_wiped(struct sim *s, struct sim_node *n)

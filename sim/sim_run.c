@@ -5,6 +5,7 @@
 #include "scenarios/old_data_scenario.h"
 #include "faults/operators.h"
 #include "faults/recovery_faults.h"
+#include "replies/copies_scenarios.h"
 #include "replies/replies.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
@@ -192,6 +193,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     replies_shape(s);
     cache_sim_open(s);
     gateways_shape(s);
+    copies_shape(s);
     keyspace_open(s);
     failover_shape(s);
     queue_sim_open(s);
@@ -199,6 +201,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     operators_open(s);
     tiny_limits_draw(s);
     replies_bounds(s);
+    copies_bounds(s);
     agreement_check_init(s);
     resources_init(s);
     for (uint32_t i = 0; i < s->n_nodes; i++) {

@@ -51,6 +51,7 @@ static const struct staged_scenario {
     {{"gateway-tracking", scenario_gateway_tracking}, 30000}, {{"gateway-link", scenario_gateway_link}, 3000},
     {{"gateway-members", scenario_gateway_members}, 3000},    {{"gateway-outage", scenario_gateway_outage}, 30000},
     {{"gateway-timers", scenario_gateway_timers}, 3000},      {{"gateway-waiters", scenario_gateway_waiters}, 5000},
+    {{"gateway-copies", scenario_gateway_copies}, 30000},     {{"gateway-delays", scenario_gateway_delays}, 30000},
 };
 
 static const struct staged_scenario *staged_named(const char *name)
@@ -79,6 +80,7 @@ const char *replies_complete_options(struct sim_options *o)
         return NULL;
     }
     o->gateways = o->ample = o->acts_given = true;
+    o->copies = o->scenario->run == scenario_gateway_copies || o->scenario->run == scenario_gateway_delays;
     o->nodes = o->nodes != 0 ? o->nodes : 3;
     o->faults_off |= ~(UINT64_C(1) << FAULT_OP_SNAPSHOT);
     bool has_other_faults = (o->faults_on & o->faults_off) != 0 || o->acts != 0 || o->recovery;

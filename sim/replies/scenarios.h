@@ -64,5 +64,9 @@ void scenario_gateway_outage(struct episode *e);
 void scenario_gateway_timers(struct episode *e);
 /* Closes all links of a gateway that has waiters of every kind. It either dies or returns. */
 void scenario_gateway_waiters(struct episode *e);
+/* Reads and writes strings of which gateways keep copies, while gateways, links and leaders fail. */
+void scenario_gateway_copies(struct episode *e);
+/* Measures what those copies delay, on a network without jitter. */
+void scenario_gateway_delays(struct episode *e);
 
 #endif

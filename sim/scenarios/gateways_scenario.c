@@ -7,6 +7,7 @@
 
 #include "nodes/base_node/gateways/cluster_description.h"
 #include "nodes/base_node/gateways/gateway_role.h"
+#include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/node_state.h"
 #include "nodes/doors/http/serving.h"
 #include "utils/alloc.h"
@@ -99,6 +100,7 @@ void sim_gateway_on_effect(struct sim *s, struct sim_node *n, const struct effec
 
 void sim_gateway_died(struct sim *s, struct sim_node *n)
 {
+    s->r->gateway_hits += node_cache_hits(n->node);
     node_free(n->node);
     n->node = NULL;
     free(n->recovered.groups);

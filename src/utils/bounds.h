@@ -108,6 +108,8 @@
     X(BACKLOG_BYTES, "backlog_bytes", 32 * 1024 * 1024)                                                                \
     /* size from which a unit of the command engine is uploaded, in parts of a quarter of this */                      \
     X(WHOLE_UNIT_BYTES, "whole_unit_bytes", 1024 * 1024)                                                               \
+    /* gateways that can have a lease of one Raft group at a time, which must not exceed GATEWAY_SLOTS */              \
+    X(GATEWAY_SLOTS, "gateway_slots", 1024)                                                                            \
     /* size from which a reply to another node is transferred in pieces of a quarter of this */                        \
     X(WHOLE_REPLY_BYTES, "whole_reply_bytes", 2 * 1024 * 1024)
 

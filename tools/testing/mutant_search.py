@@ -27,7 +27,8 @@ WORKLOADS = {'': 1, '--work cache': 5, '--consensus pbft --on op_snapshot': 5, '
              '--work collections --only client_dies --operators none': 300, '--recovery --work queues --nodes 3 --groups 1 --on wipe,disk_flip': 5,
              '--work collections --on op_upgrade': 25, '--scenario gateway-tracking': 5, '--scenario release-order --seconds 8': 25,
              '--scenario mixed-order --seconds 8': 25, '--scenario read-order --seconds 4': 25,
-             '--old-data tests/sim/images --seconds 15': 10, '--scenario outcomes --seconds 10': 25}
+             '--old-data tests/sim/images --seconds 15': 10, '--scenario outcomes --seconds 10': 25,
+             '--scenario gateway-copies --seconds 4': 10, '--scenario gateway-delays --seconds 4': 50}
 
 
 @dataclass

@@ -1,6 +1,7 @@
 /* Look-ins at the cache for checkers (cache_sim_probes.h): they change nothing, not even what a look would otherwise find out. */
 #include "nodes/cache_node/cache_sim_probes.h"
 
+#include "nodes/cache_node/coherence/lending.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
 
@@ -60,6 +61,29 @@ bool node_cache_home(const struct node *n, slice_t key, struct home_key_info *ou
     }
     home_info(group_cache(g)->home, key, out);
     return true;
+}
+
+void node_cache_lease(const struct node *n, uint32_t group, struct cache_lease_view *out)
+{
+    const struct home *h = group_cache(&n->groups[group])->home;
+    struct cacher_view view;
+    cacher_look(cache_here(n)->cacher, group, SLICE_LIT(""), 0, &view);
+    *out = (struct cache_lease_view){.epoch = view.epoch,
+                                     .end_ms = view.lease_end_ms,
+                                     .home_epoch = h != NULL ? n->groups[group].term : 0,
+                                     .home_is_active = h != NULL && home_is_active(h)};
+}
+
+uint64_t node_lent_until_ms(const struct node *n, uint32_t group, uint32_t gateway)
+{
+    return home_lent_until_ms(group_cache(&n->groups[group])->home, gateway);
+}
+
+uint64_t node_cache_hits(const struct node *n)
+{
+    struct cacher_stats stats;
+    cacher_stats(cache_here(n)->cacher, &stats);
+    return stats.hits;
 }
 
 bool node_cache_replica_memory(const struct node *n, uint32_t group, struct cache_replica_memory *out)

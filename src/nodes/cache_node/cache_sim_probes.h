@@ -36,6 +36,20 @@ void node_cache_value(const struct node *n, const struct cache_item *item, struc
  * false if this node is not the home. */
 bool node_cache_home(const struct node *n, slice_t key, struct home_key_info *out);
 
+/* A node's part in the cache leases of one Raft group. Its times are on the node's own clock. */
+struct cache_lease_view {
+    uint64_t epoch, end_ms; /* the node's own lease */
+    uint64_t home_epoch;    /* 0 unless the node is the group's home */
+    bool home_is_active;
+};
+void node_cache_lease(const struct node *n, uint32_t group, struct cache_lease_view *out);
+
+/* Returns the time until which this node, which must be the group's home, waits for a gateway. It is 0 for none. */
+uint64_t node_lent_until_ms(const struct node *n, uint32_t group, uint32_t gateway);
+
+/* Returns the number of reads that the node has answered from its copies. */
+uint64_t node_cache_hits(const struct node *n);
+
 /* The memory of one replica, in bytes. */
 struct cache_replica_memory {
     uint64_t used, bound;

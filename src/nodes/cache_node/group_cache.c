@@ -9,7 +9,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_reply_format.h"
 #include "nodes/cache_node/change_log.h"
-#include "nodes/cache_node/coherence/lending.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/command_writes.h"
 
@@ -364,7 +363,8 @@ void cache_lead(struct node *n, struct node_group *g)
     syn_assert(q->home == NULL);
     node_id_t holders[CACHE_HOLDERS_MAX];
     uint32_t count = cache_sm_holders(cache_machine(cache_group_of(q)), holders);
-    struct home_options o = {.group = g->id, .epoch = g->term, .lease_ms = n->opt.cache_lease_ms, .hash_key = n->hash_key, .back = n->opt.cache_back, .unholds = true, .gateway_slots = GATEWAY_SLOTS};
+    struct home_options o = {.group = g->id, .epoch = g->term, .lease_ms = n->opt.cache_lease_ms, .hash_key = n->hash_key, .back = n->opt.cache_back, .unholds = true,
+                             .gateway_slots = (uint32_t)bound_of(bounds_or_default(n->opt.bounds), BOUND_GATEWAY_SLOTS)};
     struct home_io io = cache_home_asks(q);
     io.release = home_release;
     io.written = home_written;

@@ -129,6 +129,8 @@ struct cacher_view {
     bool dirty;              /* has writes that memory does not have, */
     bool orphan;             /* and its lease is over */
     uint64_t dirty_since_ms, lease_end_ms;
+    uint64_t epoch;          /* of the home that has granted the lease */
+    uint64_t expire_ms;      /* When a readable copy is dropped because of its TTL, or 0. */
     bool readable;           /* a GET would be answered from the line */
     slice_t value;           /* with this value, which is borrowed until the next step */
 };

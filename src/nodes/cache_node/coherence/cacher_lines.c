@@ -231,7 +231,7 @@ void cacher_look(const struct cacher *c, uint32_t group, slice_t key, uint64_t n
     const struct cacher_group *g = &c->groups[group];
     const struct line *l = lines_find(&c->lines, group, key);
     bool lives = l != NULL && now_ms < g->lease_end_ms && l->life == g->life;
-    *out = (struct cacher_view){.state = l != NULL ? (enum mesi_state)l->state : MESI_I, .lease_end_ms = g->lease_end_ms};
+    *out = (struct cacher_view){.state = l != NULL ? (enum mesi_state)l->state : MESI_I, .lease_end_ms = g->lease_end_ms, .epoch = g->epoch};
     if (l != NULL && line_is_dirty(l)) {
         out->dirty = true;
         out->orphan = !lives;
@@ -243,4 +243,5 @@ void cacher_look(const struct cacher *c, uint32_t group, slice_t key, uint64_t n
     }
     out->readable = readable && lives;
     out->value = out->readable ? lines_item(l).value : SLICE_NONE;
+    out->expire_ms = out->readable && l->bits & LINE_DUE ? lines_item(l).expire_ms : 0;
 }

@@ -28,6 +28,9 @@ bool home_on_gateway(struct home *h, node_id_t from, const struct cache_msg *m, 
 /* Returns the number of gateways whose leases are valid at `now_ms`. */
 uint32_t home_lent_leases(const struct home *h, uint64_t now_ms);
 
+/* Returns the time at which the home considers the lease of a gateway expired, or 0 if it knows of none. */
+uint64_t home_lent_until_ms(const struct home *h, node_id_t gateway);
+
 /* Grants gateways no further leases. The first call passes each valid lease to `take`. The caller must keep its node's
  * REPORT for a later epoch back until all of those have ended (GC1). */
 void home_end_lending(struct home *h, void (*take)(void *arg, node_id_t gateway, uint64_t epoch, uint64_t until_ms),

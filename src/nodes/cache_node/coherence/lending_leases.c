@@ -148,6 +148,12 @@ uint32_t home_lent_leases(const struct home *h, uint64_t now_ms)
     return count;
 }
 
+uint64_t home_lent_until_ms(const struct home *h, node_id_t gateway)
+{
+    const struct borrower *b = borrower_find(h, gateway);
+    return b != NULL ? b->until_ms : 0;
+}
+
 void home_end_lending(struct home *h, void (*take)(void *arg, node_id_t gateway, uint64_t epoch, uint64_t until_ms),
                       void *arg)
 {
