@@ -174,6 +174,7 @@ WHAT = {
     'LENT_REPORT': 'a former leader reports while its gateways still have leases',
     'LENT_RESTART': 'a restarted leader reports at once, although it may have lent leases',
     'LENT_RENEWAL': 'a gateway that does not acknowledge an invalidation keeps its lease',
+    'LENT_ROUNDING': 'a very short lease ends later at its gateway than at the leader',
     'LENT_SLOT': 'the slot of a gateway with a valid lease is given to another',
     'LENT_MISSED': 'a gateway that has missed an invalidation resumes its copies',
     'LENT_WRITE': 'a write does not wait for the copies of gateways',

@@ -6,6 +6,10 @@
 #include "utils/compare.h"
 #include "utils/mutant.h"
 
+/* A gateway stops an eighth early, which is too little for a lease of a few milliseconds, because both that eighth and
+ * the home's clock are rounded down. A grant therefore names this much less than the home waits (MC6). */
+enum { ROUNDING_MS = 2 };
+
 static struct borrower *borrower_find(const struct home *h, node_id_t node)
 {
     for (uint32_t i = 0; i < h->lending.n_borrowers; i++) {
@@ -71,7 +75,8 @@ static void on_lease(struct home *h, node_id_t from, const struct cache_msg *m, 
     if (borrower_owes(b) && !MUTANT("LENT_RENEWAL")) {
         until_ms = b->owed_before > 0 ? 0 : min_u64(until_ms, b->owes_since_ms + GATEWAY_WAIT_MS);
     }
-    if (until_ms <= h->now_ms) {
+    uint64_t length_ms = minus_or_zero(until_ms, h->now_ms + (MUTANT("LENT_ROUNDING") ? 0 : ROUNDING_MS));
+    if (length_ms == 0) {
         return;
     }
     b->until_ms = max_u64(b->until_ms, until_ms);
@@ -85,7 +90,7 @@ static void on_lease(struct home *h, node_id_t from, const struct cache_msg *m, 
                                    .epoch = h->o.epoch,
                                    .txn = m->txn,
                                    .low = b->lease_no,
-                                   .version = until_ms - h->now_ms});
+                                   .version = length_ms});
 }
 
 bool home_on_gateway(struct home *h, node_id_t from, const struct cache_msg *m, const struct lending_terms *terms)
