@@ -76,6 +76,11 @@ static uint64_t choice(const struct sim *s, char what, uint64_t n)
     return hash_u64(s->o.seed << 8 ^ (uint8_t)what) % n;
 }
 
+static bool has_drift(const struct sim *s)
+{
+    return is_scenario(s) && !is_steady(s) && choice(s, 'd', 2) == 0;
+}
+
 void copies_shape(struct sim *s)
 {
     /* With the usual number of faults, a gateway would hardly ever get a copy. */
@@ -118,7 +123,7 @@ void copies_options(const struct sim *s, struct node_options *o)
 
 void copies_drift(struct sim *s, struct sim_node *n)
 {
-    if (is_scenario(s) && !is_steady(s) && choice(s, 'd', 2) == 0) {
+    if (has_drift(s)) {
         /* A slow gateway of a fast leader is the worst case. */
         bool is_slow = prng_chance(&s->prng, n->opt.is_gateway ? 750000 : 250000);
         n->rate_ppm = is_slow ? -DRIFT_PPM : DRIFT_PPM;
@@ -196,8 +201,9 @@ static bool begin_round(struct copies_run *r, bool has_copies, enum copies_write
     }
     r->gateway = &s->nodes[random_gateway(e)];
     r->spared = (find_home(r, &view)->index + 1 + episode_draw(e, s->n_nodes - 1)) % s->n_nodes;
-    /* A write that also waits for a member's copy could hide that it does not wait for a gateway's. */
-    uint32_t first_at_member = is_steady(s) || episode_draw(e, 2) ? AT_MEMBER : CONTROL;
+    /* A write that also waits for a member's copy could hide that it does not wait for a gateway's. The TTL of a
+     * member's copy has no margin for drift (docs/internals/simulator.md, "Copies at gateways"). */
+    uint32_t first_at_member = is_steady(s) || (episode_draw(e, 2) && !has_drift(s)) ? AT_MEMBER : CONTROL;
     for (uint32_t i = 0; i < EPISODE_CONNECTIONS; i++) {
         uint32_t gateway = i < AT_VICTIM ? r->gateway->index : random_gateway(e);
         copies_connect(&r->clients, i, i >= first_at_member ? r->spared : gateway);

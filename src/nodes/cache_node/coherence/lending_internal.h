@@ -9,6 +9,10 @@ struct home_key;
 
 enum { SLOT_WORDS = GATEWAY_SLOTS / 64 };
 
+/* A margin of an eighth covers the drift of two clocks, but not in a span of a few milliseconds, because both that
+ * eighth and the home's clock are rounded down. The home therefore tells a gateway this much less (MC6). */
+enum { ROUNDING_MS = 2 };
+
 /* A gateway that has, or has had, a lease. Its slot is its index in lending.borrowers. */
 struct borrower {
     node_id_t node;

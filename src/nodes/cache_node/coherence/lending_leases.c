@@ -6,10 +6,6 @@
 #include "utils/compare.h"
 #include "utils/mutant.h"
 
-/* A gateway stops an eighth early, which is too little for a lease of a few milliseconds, because both that eighth and
- * the home's clock are rounded down. A grant therefore names this much less than the home waits (MC6). */
-enum { ROUNDING_MS = 2 };
-
 static struct borrower *borrower_find(const struct home *h, node_id_t node)
 {
     for (uint32_t i = 0; i < h->lending.n_borrowers; i++) {
