@@ -1,6 +1,7 @@
 /* Implements copies_clients.h.
  *
- * GC-stale: no readable copy at a gateway is older than a version that was acknowledged or read, or that had expired.
+ * GC-stale: no readable copy at a gateway is older than a version that was acknowledged or read. None has expired at
+ *   its leader.
  * GC-read: a read returns such a version or a later one. It sees the earlier writes and reads of its connection, none
  *   of its later writes, and no expiry that is not due.
  * GC-moment: the values of an MGET existed at one moment. */
@@ -91,6 +92,17 @@ bool copies_is_lent(const struct copies_clients *c, const struct sim_node *gatew
     return look_at_copy(c, gateway, key, &value);
 }
 
+/* The leader's reply could reveal the expiry at any moment, long before the key's removal invalidates the copy. */
+static void check_expiry(struct copies_clients *c, const struct sim_node *gateway, uint32_t key)
+{
+    const struct sim *s = c->episode->sim;
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->n_nodes; n++) {
+        expect(c->episode, !n->up || !node_cache_has_expired(n->node, slice_str(c->keys[key].stored_name)),
+               "GC-stale: gateway n%u has %s, which has expired at n%u", gateway->index + 1, c->keys[key].name,
+               n->index + 1);
+    }
+}
+
 static void check_copies(struct copies_clients *c)
 {
     const struct sim *s = c->episode->sim;
@@ -102,6 +114,10 @@ static void check_copies(struct copies_clients *c)
             const struct sim_node *gateway = &s->nodes[sim_process(s, i)];
             uint64_t value;
             if (look_at_copy(c, gateway, key, &value)) {
+                if (value != 0 && value == k->versions[k->floor].value && k->versions[k->floor].ttl_us != 0 &&
+                    k->floor + 2 == k->n_versions) {
+                    check_expiry(c, gateway, key);
+                }
                 expect(c->episode, find_version(c, key, value, k->floor, NO_VERSION) != NO_VERSION,
                        "GC-stale: gateway n%u has %" PRIu64 " in %s, which has become %" PRIu64, gateway->index + 1,
                        value, k->name, k->versions[k->floor].value);

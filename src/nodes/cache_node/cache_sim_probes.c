@@ -1,6 +1,7 @@
 /* Look-ins at the cache for checkers (cache_sim_probes.h): they change nothing, not even what a look would otherwise find out. */
 #include "nodes/cache_node/cache_sim_probes.h"
 
+#include "nodes/base_node/clocks/group_clock.h"
 #include "nodes/cache_node/coherence/lending.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
@@ -77,6 +78,14 @@ void node_cache_lease(const struct node *n, uint32_t group, struct cache_lease_v
 uint64_t node_lent_until_ms(const struct node *n, uint32_t group, uint32_t gateway)
 {
     return home_lent_until_ms(group_cache(&n->groups[group])->home, gateway);
+}
+
+bool node_cache_has_expired(struct node *n, slice_t key)
+{
+    struct node_group *g = &n->groups[cache_group(n, key)];
+    const struct home *h = group_cache(g)->home;
+    return h != NULL && home_is_active(h) &&
+           cache_sm_expires_between(cache_machine(g), key, g->applied_time, group_clock_read_ms(n, g));
 }
 
 uint64_t node_cache_hits(const struct node *n)

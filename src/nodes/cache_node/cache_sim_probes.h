@@ -47,6 +47,9 @@ void node_cache_lease(const struct node *n, uint32_t group, struct cache_lease_v
 /* Returns the time until which this node, which must be the group's home, waits for a gateway. It is 0 for none. */
 uint64_t node_lent_until_ms(const struct node *n, uint32_t group, uint32_t gateway);
 
+/* Returns true if this node is the active home of `key`, which has expired since the last entry that it applied. */
+bool node_cache_has_expired(struct node *n, slice_t key);
+
 /* Returns the number of reads that the node has answered from its copies. */
 uint64_t node_cache_hits(const struct node *n);
 
