@@ -5,6 +5,7 @@
 #include "../utils/test.h"
 
 enum { LEASE_MS = 2000, EPOCH = 3, MEMBER = 1, MEMBER_SLOTS = 64, GATEWAY = 1000, OTHER = 1001, KEY_BYTES = 5 };
+enum { ROUNDING_MS = 2 };
 
 static struct home *home;
 static struct lending_terms terms;
@@ -88,12 +89,13 @@ static bool say(node_id_t gateway, struct cache_msg m)
     return home_on_gateway(home, gateway, &m, &terms);
 }
 
-/* Returns the length of the lease that was granted, or 0. */
+/* Returns how long the home will honour the lease that it has granted, or 0. The grant itself names a little less. */
 static uint64_t ask_for_lease(node_id_t gateway)
 {
     last[CACHE_MSG_GRANT] = (struct cache_msg){0};
     assert_true(say(gateway, (struct cache_msg){.kind = CACHE_MSG_LEASE, .txn = now_ms, .version = LEASE_MS}));
-    return last[CACHE_MSG_GRANT].version;
+    uint64_t named_ms = last[CACHE_MSG_GRANT].version;
+    return named_ms != 0 ? named_ms + ROUNDING_MS : 0;
 }
 
 /* Returns the number of the lease, which must be granted. */
@@ -303,9 +305,8 @@ static void test_a_gateway_that_only_renews_delays_a_write_briefly(void **state)
         write_key(1);
         while (!is_settled()) {
             assert_true(now_ms < began_ms + GATEWAY_WAIT_MS);
-            if (now_ms >= began_ms + silent_ms && ask_for_lease(GATEWAY) != 0) {
-                lease_end_ms = now_ms + last[CACHE_MSG_GRANT].version;
-            }
+            uint64_t length_ms = now_ms >= began_ms + silent_ms ? ask_for_lease(GATEWAY) : 0;
+            lease_end_ms = length_ms != 0 ? now_ms + length_ms : lease_end_ms;
             pass_time(1);
         }
         assert_int_equal(now_ms, lease_end_ms);
