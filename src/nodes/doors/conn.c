@@ -402,6 +402,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
             pause_commands(n, c, data.len - at);
             break;
         }
+        c->retry = false; /* New input can run a held command before its timer does, and then nothing else clears this. */
         if (c->resp.long_at > 0) {
             long_arg_end(n, c);
         } else if (c->alone) {
