@@ -173,10 +173,11 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     if (unregistered) {
         buf_clear(&reply); /* The same request comes again when the session is registered, and must be applied then. */
     }
-    batch_end(x, &in, is_new ? buf_slice(&reply) : SLICE_NONE, unregistered);
+    size_t recorded = reply.len;
     if (!unregistered) {
-        no_op_flags_put(&run.report, &b, &reply);
+        no_op_flags_put(&run.report, &b, &reply); /* This reads the units, which batch_end frees after an upload. */
     }
+    batch_end(x, &in, is_new ? slice_of(reply.ptr, recorded) : SLICE_NONE, unregistered);
     uint64_t stored = key_bytes(g); /* A short command such as COPY can store much more than its entry's size. */
     n->tenants.unmeasured_bytes += stored > counted ? stored - counted : 0;
     n->tenants.unmeasured_bytes += disk_pauses_growth(x) ? LEVELS_STEP_BYTES_MAX : 0;

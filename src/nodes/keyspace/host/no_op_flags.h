@@ -17,7 +17,7 @@ bool no_op_flags_are_wanted(const struct exec_report *r, const struct batch *b);
 /* Notes whether the unit that has just been executed was a no-op. */
 void no_op_flags_note_unit(const struct execution *x);
 
-/* Appends the flags of an executed batch. Call it only after the replicas have recorded the reply. */
+/* Appends the flags of an executed batch. They must be left out of the reply that the replicas record. */
 void no_op_flags_put(const struct exec_report *r, const struct batch *b, struct buf *reply);
 
 /* Returns the size of the flags of a batch with this many units. */
