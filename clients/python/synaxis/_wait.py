@@ -74,7 +74,7 @@ class Wait:
         return description
 
     async def peek(self, cluster: Cluster) -> Description | None:
-        """Returns the description if the wait is too short for the reader, and the message is over already."""
+        """Returns the description if the wait is too short for the reader, and the message has already ended."""
         if self._is_short:
             with self.reading() as timeout:
                 if is_over(description := await describe(cluster, self.topic, self.id, timeout=timeout)):
