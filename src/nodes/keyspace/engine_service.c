@@ -170,11 +170,10 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     run.report.has_client = n->doors != NULL && origin_is(b.req.origin, n->origin);
     run.report.reports_no_ops = no_op_flags_are_wanted(&run.report, &b);
     bool is_new = batch_begin(x, &in, &reply), unregistered = is_new && !execute_entry(n, g, x, &b, &reply);
+    size_t recorded = unregistered ? 0 : reply.len;
     if (unregistered) {
         buf_clear(&reply); /* The same request comes again when the session is registered, and must be applied then. */
-    }
-    size_t recorded = reply.len;
-    if (!unregistered) {
+    } else {
         no_op_flags_put(&run.report, &b, &reply); /* This reads the units, which batch_end frees after an upload. */
     }
     batch_end(x, &in, is_new ? slice_of(reply.ptr, recorded) : SLICE_NONE, unregistered);
