@@ -1,6 +1,6 @@
 /* Implements copies_clients.h.
  *
- * GC-stale: no readable copy at a gateway is older than a version that was acknowledged or read. None has expired at
+ * GC-stale: no readable copy, on any node, is older than a version that was acknowledged or read. None has expired at
  *   its leader.
  * GC-read: a read returns such a version or a later one. It sees the earlier writes and reads of its connection, none
  *   of its later writes, and no expiry that is not due.
@@ -71,14 +71,14 @@ static void raise_floor(struct copied_key *k, uint32_t version)
     k->floor = (uint32_t)max_u64(k->floor, version);
 }
 
-static bool look_at_copy(const struct copies_clients *c, const struct sim_node *gateway, uint32_t key, uint64_t *value)
+static bool look_at_copy(const struct copies_clients *c, const struct sim_node *holder, uint32_t key, uint64_t *value)
 {
-    if (!sim_node_listens(gateway)) {
+    if (!sim_node_listens(holder)) {
         return false;
     }
     struct cacher_view view;
-    uint64_t now_ms = sim_node_mono_ms(c->episode->sim, gateway);
-    node_cache_line(gateway->node, slice_str(c->keys[key].stored_name), now_ms, &view);
+    uint64_t now_ms = sim_node_mono_ms(c->episode->sim, holder);
+    node_cache_line(holder->node, slice_str(c->keys[key].stored_name), now_ms, &view);
     *value = 0;
     for (size_t i = 0; i < view.value.len; i++) {
         *value = *value * 10 + (uint64_t)(view.value.ptr[i] - '0');
@@ -93,13 +93,12 @@ bool copies_is_lent(const struct copies_clients *c, const struct sim_node *gatew
 }
 
 /* The leader's reply could reveal the expiry at any moment, long before the key's removal invalidates the copy. */
-static void check_expiry(struct copies_clients *c, const struct sim_node *gateway, uint32_t key)
+static void check_expiry(struct copies_clients *c, const struct sim_node *holder, uint32_t key)
 {
     const struct sim *s = c->episode->sim;
     for (const struct sim_node *n = s->nodes; n < s->nodes + s->n_nodes; n++) {
         expect(c->episode, !n->up || !node_cache_has_expired(n->node, slice_str(c->keys[key].stored_name)),
-               "GC-stale: gateway n%u has %s, which has expired at n%u", gateway->index + 1, c->keys[key].name,
-               n->index + 1);
+               "GC-stale: n%u has %s, which has expired at n%u", holder->index + 1, c->keys[key].name, n->index + 1);
     }
 }
 
@@ -110,17 +109,17 @@ static void check_copies(struct copies_clients *c)
         struct copied_key *k = &c->keys[key];
         uint64_t due_us = k->floor + 1 < k->n_versions ? k->versions[k->floor + 1].due_us : 0;
         k->floor += due_us != 0 && due_us <= s->now_us;
-        for (uint32_t i = s->n_nodes; i < sim_processes(s); i++) {
-            const struct sim_node *gateway = &s->nodes[sim_process(s, i)];
+        for (uint32_t i = 0; i < sim_processes(s); i++) {
+            const struct sim_node *holder = &s->nodes[sim_process(s, i)];
             uint64_t value;
-            if (look_at_copy(c, gateway, key, &value)) {
+            if (look_at_copy(c, holder, key, &value)) {
                 if (value != 0 && value == k->versions[k->floor].value && k->versions[k->floor].ttl_us != 0 &&
                     k->floor + 2 == k->n_versions) {
-                    check_expiry(c, gateway, key);
+                    check_expiry(c, holder, key);
                 }
                 expect(c->episode, find_version(c, key, value, k->floor, NO_VERSION) != NO_VERSION,
-                       "GC-stale: gateway n%u has %" PRIu64 " in %s, which has become %" PRIu64, gateway->index + 1,
-                       value, k->name, k->versions[k->floor].value);
+                       "GC-stale: n%u has %" PRIu64 " in %s, which has become %" PRIu64, holder->index + 1, value,
+                       k->name, k->versions[k->floor].value);
             }
         }
     }

@@ -201,9 +201,8 @@ static bool begin_round(struct copies_run *r, bool has_copies, enum copies_write
     }
     r->gateway = &s->nodes[random_gateway(e)];
     r->spared = (find_home(r, &view)->index + 1 + episode_draw(e, s->n_nodes - 1)) % s->n_nodes;
-    /* A write that also waits for a member's copy could hide that it does not wait for a gateway's. The TTL of a
-     * member's copy has no margin for drift (docs/internals/simulator.md, "Copies at gateways"). */
-    uint32_t first_at_member = is_steady(s) || (episode_draw(e, 2) && !has_drift(s)) ? AT_MEMBER : CONTROL;
+    /* A write that also waits for a member's copy could hide that it does not wait for a gateway's. */
+    uint32_t first_at_member = is_steady(s) || episode_draw(e, 2) ? AT_MEMBER : CONTROL;
     for (uint32_t i = 0; i < EPISODE_CONNECTIONS; i++) {
         uint32_t gateway = i < AT_VICTIM ? r->gateway->index : random_gateway(e);
         copies_connect(&r->clients, i, i >= first_at_member ? r->spared : gateway);

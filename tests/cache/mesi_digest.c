@@ -266,7 +266,7 @@ static uint64_t key_digest(struct view *v, const struct home *h, uint8_t key, co
     return x;
 }
 
-/* Of a sampled index, only the side on which each key's version lies matters. */
+/* The digest omits the sampled indexes, and records only whether each key's version is above them. */
 static uint64_t lending_digest(const struct world *w, const struct home *h, const uint8_t *as)
 {
     const struct lending *l = &h->lending;

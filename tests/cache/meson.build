@@ -21,6 +21,7 @@ test('home_writes', executable('test_home_writes', 'test_home_writes.c', depende
 test('lending', executable('test_lending', 'test_lending.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
 test('borrowing', executable('test_borrowing', 'test_borrowing.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
 test('policy_table', executable('test_policy_table', 'test_policy_table.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
+test('copy_expiry', executable('test_copy_expiry', 'test_copy_expiry.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
 test('cacher', executable('test_cacher', 'test_cacher.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
 test_mesi = executable('test_mesi', 'test_mesi.c', 'arena.c', 'mesi_check.c', 'mesi_cover_cacher.c', 'mesi_cover_home.c', 'mesi_cover_lines.c', 'mesi_cover_on.c', 'mesi_digest.c', 'mesi_engine.c', 'mesi_gateway.c', 'mesi_walk.c', 'mesi_world.c',
   dependencies : cache_dep, link_args : ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc', '-Wl,--wrap=free'])

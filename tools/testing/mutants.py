@@ -177,7 +177,7 @@ WHAT = {
     'LENT_ROUNDING': 'a very short lease ends later at its gateway than at the leader',
     'LENT_SLOT': 'the slot of a gateway with a valid lease is given to another',
     'LENT_MISSED': 'a gateway that has missed an invalidation resumes its copies',
-    'LENT_TTL': 'a gateway with a slow clock serves a key that has expired at the leader',
+    'COPY_TTL': 'a member or gateway with a slow clock serves a key that has expired at the leader',
     'LENT_WRITE': 'a write does not wait for the copies of gateways',
     'LENT_ONCE': 'a value that was not lent answers a read that began after its request',
     'MIXED_NO_TOPIC': 'the later commands of a pipeline overtake one that is retried because its topic was replaced',

@@ -8,6 +8,7 @@ cache_files = legacy_replay_files['cache'] + files(
   'coherence/cacher_listen.c',
   'coherence/cacher_on.c',
   'coherence/cacher_trace.c',
+  'coherence/copy_expiry.c',
   'coherence/home.c',
   'coherence/home_lease.c',
   'coherence/home_lifecycle.c',

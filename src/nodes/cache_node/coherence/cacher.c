@@ -70,13 +70,13 @@ static bool is_readable(uint8_t state)
     return state == MESI_S || state == MESI_E || state == MESI_M || state == MESI_MS || state == MESI_MF;
 }
 
-/* A clean line whose time to live is over by this clock, which counted from when it was asked for: memory may have the value still. It is no answer. */
+/* Returns true for a clean line whose key may have expired at its home. Such a line answers no read. */
 static bool is_over(const struct cacher *c, const struct line *l)
 {
     if (!(l->bits & LINE_DUE) || (l->state != MESI_S && l->state != MESI_E) || line_flight(l) != NULL) {
         return false;
     }
-    return lines_item(l).expire_ms <= c->now_ms;
+    return copy_needs_refresh(l, c->now_ms);
 }
 
 static bool has_waiters(const struct line *l)
@@ -159,7 +159,7 @@ bool cacher_can_reply(struct cacher *c, const struct line *l, slice_t op, uint64
 }
 
 /* What the op changed, into the line. True: it changed something. */
-static bool take_change(struct cacher *c, struct line *l)
+static bool take_change(struct cacher *c, struct line *l, uint64_t from_ms)
 {
     const struct cache_change *ch = &c->change;
     struct cache_item it = line_item(c, l);
@@ -183,7 +183,7 @@ static bool take_change(struct cacher *c, struct line *l)
         break;
     }
     if (ch->kind != CACHE_KEEP || ch->guarded) {
-        line_put(c, l, &it);
+        line_put(c, l, &it, from_ms);
     }
     return ch->kind != CACHE_KEEP || ch->guarded;
 }
@@ -290,7 +290,7 @@ static void install(struct cacher *c, struct line *l, const struct cache_msg *m)
     }
     struct cache_item it = m->item;
     it.expire_ms = it.expire_ms != 0 ? line_flight(l)->asked_ms + it.expire_ms : 0;
-    line_put(c, l, &it);
+    line_put(c, l, &it, line_flight(l)->asked_ms);
     l->version = m->version;
 }
 
@@ -417,7 +417,7 @@ static void op_on_line(struct cacher *c, struct line *l, slice_t op, enum cache_
             return;
         }
         run(c, l, op, cookie);
-        if (take_change(c, l)) {
+        if (take_change(c, l, c->now_ms)) {
             if (l->state != cell->next) { /* else it is dirty already */
                 if (c->tracing) {
                     line_trace_write(c, l, cell->next);
@@ -507,7 +507,7 @@ bool cacher_cancel(struct cacher *c, uint64_t cookie)
 static void follow(struct cacher *c, struct line *l, slice_t op, uint64_t before, uint64_t version)
 {
     struct cache_item was = lines_item(l);
-    bool over = was.expire_ms != 0 && was.expire_ms <= c->now_ms; /* here: it may have lived still where the write was done */
+    bool over = copy_needs_refresh(l, c->now_ms); /* The key may or may not have expired before the write. */
     bool has_copy = !over && !was.other /* the other key came or went without a version */ && (l->state == MESI_SM || l->state == MESI_EM || (l->bits & LINE_HELD));
     bool overwrites = op.ptr[1] & CACHER_COMMAND_OVERWRITES;
     if (!overwrites && !(has_copy && l->version == before)) {
@@ -523,7 +523,7 @@ static void follow(struct cacher *c, struct line *l, slice_t op, uint64_t before
     buf_clear(&c->reply);
     uint64_t sent = line_flight(l)->asked_ms; /* a time to live counts from before the home counts it */
     run_op(c, l, op, &it, (struct cache_clock){sent, c->wall_ms - (c->now_ms - sent)});
-    take_change(c, l);
+    take_change(c, l, sent);
     l->version = version;
 }
 
@@ -547,7 +547,7 @@ void cacher_wrote(struct cacher *c, uint32_t group, slice_t key, slice_t op, enu
     bool snooped = f->snoop_epoch == epoch && f->snoop_seq > seq && !MUTANT("S58");
     bool this_lease = lease_lives(c, g) && (seq > g->lease_no || MUTANT("LEASE_OWNER")); /* A home numbers leases and ownership with one counter. */
     bool ours = outcome == CACHER_DONE_OWNED && epoch == g->epoch && this_lease && !snooped && !f->unsure && l->version == version &&
-                version == f->newest;
+                version == f->newest && !copy_needs_refresh(l, c->now_ms);
     bool failed = outcome == CACHER_NOT_DONE && !f->unsure && !f->any_done && l->life == g->life && lease_lives(c, g);
     f->unsure = f->any_done = false;
     f->newest = 0;

@@ -6,6 +6,7 @@
 #define SYN_NODES_CACHE_CACHER_INTERNAL_H
 
 #include "nodes/cache_node/coherence/cacher.h"
+#include "nodes/cache_node/coherence/copy_expiry.h"
 #include "nodes/cache_node/coherence/lease_length.h"
 #include "nodes/cache_node/coherence/lines.h"
 #include "utils/assert.h"
@@ -117,7 +118,7 @@ void line_free(struct cacher *c, struct line *l);
 void line_set_state(struct cacher *c, struct line *l, uint8_t state);   /* and counts it */
 uint8_t line_counted_as(const struct cacher *c, const struct line *l);  /* its state; I when it is clean and its lease is over */
 void lines_lapse(struct cacher *c, uint32_t group);                     /* the group's lease is over */
-void line_put(struct cacher *c, struct line *l, const struct cache_item *it); /* expire_ms by our clock */
+void line_put(struct cacher *c, struct line *l, const struct cache_item *it, uint64_t from_ms); /* See copy_store. */
 void line_drop(struct cacher *c, struct line *l);                       /* its value */
 struct cache_item line_item(const struct cacher *c, const struct line *l); /* what has expired does not exist */
 void line_set_dirty(struct cacher *c, struct line *l, bool dirty);

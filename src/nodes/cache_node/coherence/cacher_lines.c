@@ -104,13 +104,13 @@ void line_drop(struct cacher *c, struct line *l)
     lines_drop(&c->lines, l);
 }
 
-void line_put(struct cacher *c, struct line *l, const struct cache_item *it)
+void line_put(struct cacher *c, struct line *l, const struct cache_item *it, uint64_t from_ms)
 {
     struct cache_item item = *it;
     if (item.guard.len == 0 && item.exists && (l->bits & LINE_GUARD)) {
         item.guard = lines_item(l).guard;
     }
-    lines_put(&c->lines, l, &item);
+    copy_store(&c->lines, l, &item, from_ms);
 }
 
 struct cache_item line_item(const struct cacher *c, const struct line *l)
@@ -243,5 +243,5 @@ void cacher_look(const struct cacher *c, uint32_t group, slice_t key, uint64_t n
     }
     out->readable = readable && lives;
     out->value = out->readable ? lines_item(l).value : SLICE_NONE;
-    out->expire_ms = out->readable && l->bits & LINE_DUE ? lines_item(l).expire_ms : 0;
+    out->expire_ms = out->readable && l->bits & LINE_DUE ? copy_stored_refresh_ms(l) : 0;
 }

@@ -9,10 +9,12 @@ static bool is_old(const struct flight *f, const struct cache_msg *m)
     return f->snoop_epoch == m->epoch && f->snoop_seq > m->seq;
 }
 
-/* It came so late that its time to live is over here, which says nothing of memory. */
+/* Returns true if the key may have expired since the request was sent. An answer within the same millisecond is never
+ * late, because asking again would not bring a newer one. */
 static bool is_late(const struct cacher *c, const struct flight *f, const struct cache_msg *m)
 {
-    return m->item.exists && m->item.expire_ms != 0 && f->asked_ms + m->item.expire_ms <= c->now_ms;
+    return m->item.exists && m->item.expire_ms != 0 && f->asked_ms < c->now_ms &&
+           copy_refresh_ms(f->asked_ms, f->asked_ms + m->item.expire_ms) <= c->now_ms;
 }
 
 static bool is_reading(const struct line *l)

@@ -82,12 +82,7 @@ static enum cache_grant choose_grant(struct home *h, struct cache_msg *data, con
         return CACHE_GRANT_NONE;
     }
     h->io.lookup(h->io.arg, data->key, &data->item, &data->version);
-    bool has_ttl = data->item.expire_ms != 0;
-    /* The copy must expire before the key does, even if the gateway's clock is slow. No client sees this TTL. */
-    if (!MUTANT("LENT_TTL")) {
-        data->item.expire_ms = minus_or_zero(data->item.expire_ms, data->item.expire_ms / 8 + ROUNDING_MS);
-    }
-    if (data->item.large || data->item.other || (has_ttl && data->item.expire_ms == 0)) {
+    if (data->item.large || data->item.other) {
         data->item = (struct cache_item){0};
         data->version = 0;
         return CACHE_GRANT_NONE;

@@ -15,7 +15,7 @@ enum {
     SEGMENT_BUCKETS = 1024,
     BUCKETS_MIN = SEGMENT_BUCKETS,
     MERGES = 2,                /* buckets that go with a line when half of them are too many: so the table is small when all lines are gone */
-    DUE_BYTES = 8,
+    DUE_BYTES = LINE_REFRESH_AT + 8,
     GUARD_BYTES = 10,
 };
 
@@ -328,6 +328,7 @@ static void write_item(uint8_t *p, uint8_t bits, const struct cache_item *item)
 {
     if (bits & LINE_DUE) {
         le64_put(p, item->expire_ms);
+        le64_put(p + LINE_REFRESH_AT, 0);
         p += DUE_BYTES;
     }
     if (bits & LINE_GUARD) {

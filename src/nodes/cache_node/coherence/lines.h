@@ -16,7 +16,7 @@ struct line_aside { uint8_t *block; };
 struct line {
     uint64_t version;
     union {
-        uint8_t *block;        /* owned: key, then [expiry] [guard] value */
+        uint8_t *block;        /* owned: key, then [expiry, refresh time] [guard] value */
         struct line_aside *aside;
     };
     uint32_t hash;
@@ -44,6 +44,8 @@ enum {
     LINE_SMALL = 32,           /* s3fifo: in the small queue */
     LINE_USED = 64,            /* one use; three at most */
 };
+/* The refresh time of a line with LINE_DUE is this many bytes after its key. lines_put sets it to 0 (copy_expiry.h). */
+enum { LINE_REFRESH_AT = 8 };
 /* A clock of seconds that starts anew after 194 days, as Redis'. */
 enum { LINE_CLOCK = (1 << 24) - 1 };
 static inline uint32_t line_used_s(const struct line *l) { return (uint32_t)l->used_high_s << 16 | l->used_low_s; }
