@@ -1,4 +1,4 @@
-# synaxis init wrote this configuration, and rewrites it when the machines change.
+# synaxis init rewrites this file up to the line END. Add your own jobs, and sections such as alerting, after that line.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -13,3 +13,4 @@ scrape_configs:
   - job_name: synaxis-standby
     static_configs:
       - targets: [{{standby_target}}]
+# END synaxis init

@@ -85,6 +85,7 @@ cli_files = files(
   'init/folders.c',
   'init/init.c',
   'init/machines.c',
+  'init/prometheus_file.c',
   'lock_commands.c',
   'lock_run.c',
   'locks/lock_candidate.c',

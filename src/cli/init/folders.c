@@ -2,6 +2,7 @@
  * certificate is derived, so a run repairs whatever an interrupted one has left. */
 #include "cli/init/init.h"
 
+#include "cli/init/prometheus_file.h"
 #include "utils/config.h"
 
 #include <errno.h>
@@ -198,6 +199,16 @@ static bool write_folder(const struct init *in, const struct machine *m)
     return ok && write_template(in, m, f.dir, "install", TEMPLATE(install_sh), 0700);
 }
 
+static bool write_prometheus_file(const struct init *in, const char *dir)
+{
+    struct buf text = {0};
+    render(in, in->machines.v, TEMPLATE(prometheus_yml), &text);
+    bool ok = prometheus_file_read_own_part(in, TEMPLATE(prometheus_yml), &text) &&
+              init_write(in, dir, "prometheus.yml", buf_slice(&text), 0644);
+    buf_fini(&text);
+    return ok;
+}
+
 bool init_write_folders(const struct init *in)
 {
     char dir[KEY_PATH_BYTES];
@@ -207,8 +218,7 @@ bool init_write_folders(const struct init *in)
     }
     key_path(in->dir, "prometheus", "", dir);
     return ok && init_write(in, in->dir, "push", TEMPLATE(push_sh), 0700) &&
-           key_directory_create(in->cli, dir) == CLI_OK &&
-           write_template(in, in->machines.v, dir, "prometheus.yml", TEMPLATE(prometheus_yml), 0644) &&
+           key_directory_create(in->cli, dir) == CLI_OK && write_prometheus_file(in, dir) &&
            init_write(in, dir, "synaxis.yml", TEMPLATE(synaxis_yml), 0644) &&
            init_write(in, dir, METRICS_PASSWORD_FILE, buf_slice(&in->metrics_password), 0600) &&
            init_write(in, dir, "ca.crt", buf_slice(&in->ca.cert), 0644);
@@ -304,5 +314,8 @@ bool init_check_folders(const struct init *in)
             return false;
         }
     }
-    return true;
+    struct buf own = {0};
+    bool ok = prometheus_file_read_own_part(in, TEMPLATE(prometheus_yml), &own);
+    buf_fini(&own);
+    return ok;
 }

@@ -20,7 +20,8 @@ struct init {
 
 /* Gives the file DIR/NAME this text atomically, unless it has that text already. */
 bool init_write(const struct init *in, const char *dir, const char *name, slice_t text, mode_t mode);
-/* Checks the settings that the nodes and standbys would get, and that nodes would accept every certificate. */
+/* Checks the settings that the nodes and standbys would get, that nodes would accept every certificate, and
+ * that no edit of prometheus.yml would be lost. */
 bool init_check_folders(const struct init *in);
 /* Creates or updates the folders of all machines and of Prometheus. It issues the missing certificates, or with --renew
  * all of them. */

@@ -57,6 +57,27 @@ def test_prometheus_accepts_the_configuration() -> None:
             assert 'rules found' in s.run(tool, 'check', 'config', s.dir / 'prometheus/prometheus.yml').stdout
 
 
+def test_what_an_operator_adds_to_prometheus_is_never_lost() -> None:
+    tool, old = promtool(), released('d033241')
+    own = '  - job_name: shop\n    static_configs:\n      - targets: ["app1:9100"]\nalerting:\n  alertmanagers: [{static_configs: [{targets: ["am:9093"]}]}]\n'
+    with site() as s:
+        s.run(old, 'init', '--nodes', 'n1,n2,n3')
+        path = s.dir / 'prometheus/prometheus.yml'
+        generated = path.read_text()
+        path.write_text(generated + own)
+        before = s.files()
+        assert f'line {generated.count(chr(10)) + 1} of {path} was edited by hand' in s.init(code=1).stderr
+        assert s.files() == before
+        path.write_bytes((generated + '# END synaxis init\n').replace('\n', '\r\n').encode() + own.encode())
+        for options in (), ('--standby', 's1'):
+            s.init(*options)
+            assert path.read_text().endswith('\n# END synaxis init\n' + own) and path.read_text().count('alerting:') == 1
+            assert 'basic_auth' in path.read_text() and 'rules found' in s.run(tool, 'check', 'config', path).stdout
+        assert '["s1:8001"]' in path.read_text()
+        path.write_text(path.read_text().replace('scrape_interval: 15s', 'scrape_interval: 15s0'))
+        assert 'line 3 of' in s.init(code=1).stderr
+
+
 def test_later_runs_keep_the_secrets() -> None:
     with site() as s:
         s.init('--nodes', 'n1,n2,n3', '--gateways', 'app1')
