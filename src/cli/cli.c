@@ -18,7 +18,7 @@ enum { MANY = 1 << 20, KEYS_MAX = 20, NAMES_MAX = 64 };
 #define TOPIC_SETTINGS "replicas max-deliver visibility retention max-age backoff backoff-max"
 
 const struct cli_command CLI_COMMANDS[] = {
-    {"status", cmd_status, "", 0, 0, false, "watch interval can-stop check", "Shows the cluster's health, the leader of each group, and replica lag.",
+    {"status", cmd_status, "", 0, 0, false, "watch interval can-stop check", "Shows the cluster's health, the leader of each Raft group, and replica lag.",
      "synaxis status\nsynaxis status --watch\nsynaxis status --can-stop n2 && ssh n2 systemctl restart synaxis\nsynaxis status --json | jq .verdict\n"
      "synaxis status --check   # for Nagios: one line; exit code 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN"},
     {"cluster status", cmd_status, "", 0, 0, false, "watch interval can-stop check", "Shows the cluster's health, like synaxis status.",
@@ -27,10 +27,10 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis cluster add n4@10.0.0.4:7380\nsynaxis cluster add n4@10.0.0.4:7380 --wait --timeout 30m"},
     {"cluster remove", cmd_cluster_remove, "ID", 1, 1, false, "wait quiet", "Removes a member. The node may be stopped once it has no replicas.",
      "synaxis cluster remove n1 --wait && ssh n1 systemctl disable --now synaxis"},
-    {"cluster transfer", cmd_cluster_transfer, "GROUP ID", 2, 2, false, "wait quiet", "Transfers the leadership of a group to a node.",
+    {"cluster transfer", cmd_cluster_transfer, "GROUP ID", 2, 2, false, "wait quiet", "Transfers the leadership of a Raft group to a node.",
      "synaxis cluster transfer 0 n2 --wait"},
     {"cluster upgrade", cmd_cluster_upgrade, "", 0, 0, false, "wait check force quiet",
-     "Raises the cluster version, which cannot be undone, and lists what that changes. It stops if a node runs an older release, or a database would be full.",
+     "Raises the cluster version, which cannot be undone, and lists what that changes. It stops if a node or gateway runs an older release, or if a database would be full.",
      "synaxis cluster upgrade --check   # changes nothing, and exits with 1 if the upgrade would stop\nsynaxis cluster upgrade --wait"},
     {"lock run", cmd_lock_run, "NAME -- COMMAND [ARG...]", 2, MANY, true, "ttl wait mode permits owner lock-key once meta verify kill warn grace signal-group release-with-command quiet",
      "Holds a lock until a command and all its descendants have exited. It terminates them if the lock is lost.",
@@ -38,9 +38,9 @@ const struct cli_command CLI_COMMANDS[] = {
     {"lock acquire", cmd_lock_acquire, "NAME", 1, 1, false, "ttl wait mode permits owner lock-key once meta verify", "Acquires a lock and prints its lock_id and fencing token.",
      "synaxis lock acquire orders --ttl 1m --wait 10s\nsynaxis lock acquire orders --mode shared --json"},
     {"lock release", cmd_lock_release, "NAME LOCK_ID", 2, 2, false, "lock-key", "Releases a lock by its lock_id or token.", "synaxis lock release orders 4711"},
-    {"lock renew", cmd_lock_renew, "NAME LOCK_ID", 2, 2, false, "ttl lock-key", "Gives a held lock a new time to live.",
+    {"lock renew", cmd_lock_renew, "NAME LOCK_ID", 2, 2, false, "ttl lock-key", "Gives a held lock a new time to live. Without --ttl that is 30s, whatever it was before.",
      "synaxis lock renew orders 4711 --ttl 1m"},
-    {"lock check", cmd_lock_check, "NAME TOKEN", 2, 2, false, "", "Exits with 0 if no newer fencing token has been granted, and otherwise with 1.",
+    {"lock check", cmd_lock_check, "NAME TOKEN", 2, 2, false, "", "Exits with 0 if the token holds the lock or is its newest one, and otherwise with 1.",
      "synaxis lock check orders $SYNAXIS_TOKEN"},
     {"lock info", cmd_lock_info, "NAME", 1, 1, false, "", "Shows holders, waiters and the newest token of a lock.", "synaxis lock info orders"},
     {"lock list", cmd_lock_list, "", 0, 0, false, "match", "Lists locks that are held or waited for.", "synaxis lock list --match 'orders*'"},
@@ -58,7 +58,7 @@ const struct cli_command CLI_COMMANDS[] = {
     {"session end", cmd_session_end, "SESSION", 1, 1, false, "", "Ends a session and releases all of its locks.", "synaxis session end 42"},
     {"session list", cmd_session_list, "", 0, 0, false, "after", "Lists the sessions, or with --after one page of those with a higher ID.", "synaxis session list"},
     {"queue create", cmd_queue_create, "TOPIC", 1, 1, false, "partitions ordered spread colocate " TOPIC_SETTINGS, "Creates a topic. It also succeeds if the topic exists with the same settings.",
-     "synaxis queue create orders --partitions 6 --max-deliver 5 --visibility 30s\nsynaxis queue create audit --retention 1073741824"},
+     "synaxis queue create orders --partitions 6 --max-deliver 5 --visibility 30s\nsynaxis queue create audit --retention 1gb"},
     {"queue alter", cmd_queue_alter, "TOPIC", 1, 1, false, TOPIC_SETTINGS, "Changes the given settings of a topic.",
      "synaxis queue alter orders --visibility 1m"},
     {"queue delete", cmd_queue_delete, "TOPIC", 1, 1, false, "yes", "Deletes a topic and all its messages, after asking.",
@@ -164,7 +164,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis healthcheck"},
     {"import", cmd_import, "FILE...|DIR|-|redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]", 1, MANY, false,
      "follow until replace partial match delete check yes source-db source-cacert source-tls-name source-cert source-cert-key quiet",
-     "Copies the keys of RDB files, an append-only directory or a running server into the cluster, or those of a backup or an archive. "
+     "Copies keys into the cluster from a running server, RDB files, an append-only directory, a backup or an archive. "
      "It overwrites keys only with --replace or --delete. With --follow, it replicates a Redis.",
      "synaxis import redis://old-redis:6379 --nodes n1:7379,n2:7379,n3:7379\nsynaxis import redis://old-redis/2 --db 0 --match 'bull:*' --delete\n"
      "synaxis import dump.rdb\nsynaxis import master-*.rdb.gz\nsynaxis import /var/lib/redis/appendonlydir\n"
@@ -186,7 +186,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "Seals the cluster for a planned switch to a standby, so that it refuses all clients.",
      "synaxis switch --nodes old1,old2,old3\nsynaxis switch --abandon\nsynaxis switch --commit 4711"},
     {"promote", cmd_promote, "", 0, 0, false, "config data-dir node-id cluster-nodes old-cluster-stopped lock-pause until cluster-time check force quiet",
-     "Makes the standby on this machine complete its data directory. In a planned switch, --nodes names the old cluster.",
+     "Makes the standby on this machine complete its data directory, from which a node of the new cluster can start. In a planned switch, --nodes names the old cluster.",
      "synaxis promote --nodes old1,old2,old3 --config /etc/synaxis/synaxis.conf\nsynaxis promote --old-cluster-stopped --config /etc/synaxis/synaxis.conf"},
     {"rescue", cmd_rescue, "OLD_DATA_DIR", 1, 1, false, "config data-dir node-id cluster-nodes lock-pause yes",
      "Creates a new cluster from one node's data when the majority's disks are lost. It first reports what may be missing.",

@@ -422,8 +422,9 @@ void config_help(struct buf *out)
     buf_append_str(out,
                    "Usage: synaxis server [--config FILE] [--name value]...\n"
                    "       synaxis gateway [--config FILE] [--name value]...\n\n"
-                   "Each setting is a flag, an environment variable (NAME or SYNAXIS_NAME) or a line NAME=value of FILE;\n"
-                   "flags win over the environment, that over the file. Secrets are not taken as flags: use NAME_FILE.\n\n"
+                   "Each setting is a flag, an environment variable (NAME or SYNAXIS_NAME) or a line NAME=value of FILE.\n"
+                   "Flags override the environment, which overrides the file. A secret cannot be a flag, so name its file.\n"
+                   "Write durations with a unit, because a number that could be meant as seconds is refused.\n\n"
                    "  --config FILE     read settings from FILE (also SYNAXIS_CONFIG)\n"
                    "  --check-config    check all settings and exit\n"
                    "  --print-config    print all settings and where they came from, and exit\n"

@@ -33,7 +33,7 @@ static void put_head(struct buf *out, const char *name, const char *section, con
 {
     buf_append_str(out,
                    ".\\\" Made from the tables in the source by tools/docs/gen_docs.c; change those and run: gen_docs "
-                   "--write docs\n.Dd December 22, 2026\n.Dt ");
+                   "--write docs\n.Dd January 8, 2027\n.Dt ");
     for (const char *c = name; *c != '\0'; c++) {
         buf_put_u8(out, (uint8_t)toupper((unsigned char)*c));
     }
@@ -115,10 +115,10 @@ static void print_family(struct buf *out, const char *family, const char *descri
             put_option(out, &CLI_OPTIONS[i]);
         }
     }
-    buf_append_str(out,
-                   ".El\n.Pp\nA time is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d, 2w.\nExit "
-                   "codes and environment variables are described in\n"
-                   ".Xr synaxis 1 .\n.Sh SEE ALSO\n.Xr synaxis 1\n");
+    buf_append_str(out, ".El\n.Pp\nA time is a number with a unit: 500ms, 90s, 5m, 2h, 1d, 2w.\n"
+                        "A whole number alone means milliseconds, but is refused if it could be meant as seconds.\n"
+                        "Exit codes and environment variables are described in\n"
+                        ".Xr synaxis 1 .\n.Sh SEE ALSO\n.Xr synaxis 1\n");
 }
 
 void man_lock(struct buf *out)
@@ -178,17 +178,22 @@ void man_settings(struct buf *out)
 {
     put_head(out, "synaxis.conf", "5", "settings of a Synaxis node");
     buf_append_str(
-        out, ".Sh SYNOPSIS\n.Nm synaxis\n.Cm server\n.Fl -config\n.Pa /etc/synaxis/synaxis.conf\n"
-             ".Sh DESCRIPTION\nEach line is\n.Li NAME=value ;\nwhat follows a\n.Li #\nis a comment.\n"
-             "If a setting appears twice, the later line wins.\n"
-             "A node refuses to start with an unknown name or an invalid value, and reports all errors at once.\n.Pp\n"
-             "The environment overrides the file\n.Pq Ev SYNAXIS_NAME , No or else Ev NAME ,\nand flags override "
-             "both:\n.Fl -name\nin lower case, with dashes for underscores.\n.Pp\n"
-             "A secret includes everything after the\n.Li = ,\nso its comment needs a line of its own.\n"
-             "A secret can also come from a file:\n.Li REQUIREPASS_FILE=/etc/synaxis/password .\n.Pp\n"
-             "To check the settings without starting the node:\n"
-             ".Dl synaxis server --config /etc/synaxis/synaxis.conf --check-config\n"
-             ".Sh SETTINGS\n.Bl -tag -width indent\n");
+        out,
+        ".Sh SYNOPSIS\n.Nm synaxis\n.Cm server\n.Fl -config\n.Pa /etc/synaxis/synaxis.conf\n"
+        ".Sh DESCRIPTION\nEach line is\n.Li NAME=value .\n"
+        "A\n.Li #\nat the start of a line or after a space begins a comment.\n"
+        "Two lines with different values for one setting are refused, unless\n.Nm synaxis Cm init\nwrote the first.\n"
+        "A node refuses to start with an unknown name or an invalid value, and reports all errors at once.\n.Pp\n"
+        "The environment overrides the file\n.Pq Ev SYNAXIS_NAME , No or else Ev NAME ,\nand flags override "
+        "both:\n.Fl -name\nin lower case, with dashes for underscores.\n.Pp\n"
+        "A secret includes everything after the\n.Li = ,\nso its comment needs a line of its own.\n"
+        "A secret can also come from a file:\n.Li REQUIREPASS_FILE=/etc/synaxis/password .\n.Pp\n"
+        "Write durations with a unit, as in\n.Li 30s ,\nbecause a number that could be meant as seconds is refused.\n"
+        "Several defaults are a share of the spare memory.\n"
+        "That is the memory that remains beside the default\n.Cm CACHE_MEMORY\nand the process itself.\n.Pp\n"
+        "To check the settings without starting the node:\n"
+        ".Dl synaxis server --config /etc/synaxis/synaxis.conf --check-config\n"
+        ".Sh SETTINGS\n.Bl -tag -width indent\n");
     for (int i = 0; i < SETTING_COUNT; i++) {
         if (strncmp(setting_table[i].meaning, "Later: ", strlen("Later: ")) != 0) {
             put_setting(out, &setting_table[i]);

@@ -16,9 +16,9 @@ const USAGE = `Usage: synaxis-worker FILE[:EXPORT] [OPTION...]
 Runs the jobs of the Tasks that FILE exports, on the cluster in $SYNAXIS_NODES unless FILE names one.
 FILE is an ES module, CommonJS or TypeScript. TypeScript needs the package tsx, or Node.js 22.18.
 
-  --queues A,B          the queues to serve (default: those of all tasks)
+  --queues A,B          the queues to serve (default: those of all tasks and schedules)
   --concurrency N       how many jobs of each queue may run at a time (default: 1)
-  --grace SECONDS       how long jobs may finish after SIGINT or SIGTERM (default: 25)
+  --grace SECONDS       how long jobs may finish after SIGINT, SIGTERM or SIGHUP (default: 25)
   --visibility SECONDS  how soon jobs run again if this process dies (default: the topic's visibility timeout)
   --until-empty         exit when no job is ready, running or waiting for a retry`;
 const FLAGS = {

@@ -46,14 +46,15 @@ def _number(kind: Callable[[str], float], least: float, most: float) -> Callable
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Adds the flags that supervise() needs."""
     add, count = parser.add_argument, _number(int, 1, 10**9)
-    add('--queues', type=lambda text: text.split(','), metavar='A,B', help='default: the queues of all tasks')
-    add('--processes', type=_number(int, 1, 1024), default=1, metavar='N', help='default: 1')
+    add('--queues', type=lambda text: text.split(','), metavar='A,B',
+        help='the queues to serve (default: those of all tasks and schedules)')
+    add('--processes', type=_number(int, 1, 1024), default=1, metavar='N', help='the processes to run (default: 1)')
     add('--concurrency', type=_number(int, 1, CONCURRENCY_MAX), default=1, metavar='N',
         help='the jobs that each process runs at once for each queue (default: 1)')
     add('--max-memory', type=count, metavar='MIB', help='replace a process that uses more memory')
     add('--max-jobs', type=count, metavar='N', help='replace a process after this many jobs')
     add('--grace', type=_number(float, 0, 365 * DAY), default=25, metavar='SECONDS',
-        help='how long jobs may finish after SIGINT or SIGTERM (default: 25)')
+        help='how long jobs may finish after SIGINT, SIGTERM or SIGHUP (default: 25)')
     add('--visibility', type=_number(float, VISIBILITY_MIN, DAY), metavar='SECONDS',
         help="how soon jobs run again if this machine fails (default: the topic's visibility timeout)")
     add('--until-empty', action='store_true', help='exit once no job is ready, running or waiting for a retry')

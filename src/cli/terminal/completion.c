@@ -12,9 +12,9 @@
 /* These commands are not in CLI_COMMANDS, because src/main.c handles them itself. */
 static const struct {
     const char *name, *summary;
-} OTHERS[] = {{"server", "Runs a node; settings come from the environment or flags."},
+} OTHERS[] = {{"server", "Runs a node, with settings from flags, the environment or a file."},
               {"gateway", "Runs a gateway beside an application; it takes the settings of a node."},
-              {"sim", "Runs the simulator: one seed, one history."}};
+              {"sim", "Runs the deterministic cluster simulator."}};
 enum { OTHER_COUNT = sizeof OTHERS / sizeof *OTHERS };
 
 /* The flags of `synaxis server` that are not settings. */

@@ -64,17 +64,17 @@ void help_print_overview(FILE *f)
 static void print_all_commands(FILE *f)
 {
     fprintf(f, "%s%sCommands:\n", TITLE, EXAMPLES);
-    fprintf(f, "  %-18s %s\n", "server", "Runs a node; settings come from the environment or flags (server --help).");
+    fprintf(f, "  %-18s %s\n", "server", "Runs a node, with settings from flags, the environment or a file.");
     fprintf(f, "  %-18s %s\n", "gateway", "Runs a gateway beside an application; it takes the settings of a node.");
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         fprintf(f, "  %-18s %s\n", CLI_COMMANDS[i].path, CLI_COMMANDS[i].summary);
     }
-    fprintf(f, "  %-18s %s\n", "sim", "Runs the simulator: one seed, one history (sim --help).");
+    fprintf(f, "  %-18s %s\n", "sim", "Runs the deterministic cluster simulator.");
     fputs("\nEvery command has --help. Options may come before or after the command.\n"
           "Nodes: --nodes, SYNAXIS_NODES, RESP_PORT, SYNAXIS_CLUSTER_DIR, /etc/synaxis,\n"
           "else 127.0.0.1:7379,7389,7399.\n"
           "Exit codes: 0 done, 1 not done, 2 usage, 3 no quorum, 4 lock not acquired, 5 lock lost, 6 no such key,\n"
-          "124 no answer in time.\n",
+          "65 damaged data, 69 directory or port in use, 74 file error, 124 no answer in time.\n",
           f);
 }
 
@@ -146,7 +146,7 @@ static void print_unused_options(FILE *f, const struct cli_command *command)
     struct paragraph p = {.f = f, .indent = 2};
     for (uint32_t i = 0; i < CLI_OPTION_COUNT; i++) {
         if (cli_takes(command, &CLI_OPTIONS[i]) && !cli_uses(command, &CLI_OPTIONS[i])) {
-            p.column = p.column > 0 ? p.column : fprintf(f, "\nIgnored, with a warning:") - 1;
+            p.column = p.column > 0 ? p.column : fprintf(f, "\nRefused, or ignored with a warning:") - 1;
             put_word(&p, "--", CLI_OPTIONS[i].name);
         }
     }
@@ -168,7 +168,9 @@ void help_print_command(FILE *f, const struct cli_command *command)
         }
     }
     print_unused_options(f, command);
-    fputs("\nTIME is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d, 2w.\n", f);
+    fputs("\nTIME is a number with a unit: 500ms, 90s, 5m, 2h, 1d, 2w. A whole number alone\n"
+          "means milliseconds, but is refused if it could be meant as seconds.\n",
+          f);
 }
 
 int help_print(struct cli *c, char **words, int n)
