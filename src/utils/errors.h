@@ -19,8 +19,9 @@
       "The user name or the password is wrong.",                                                                       \
       "Correct them. The server delays its reply after repeated failures.")                                            \
     X(NOPERM, 403,                                                                                                     \
-      "The user's ACL rules do not allow this command or name, or the lock was acquired with a KEY that the request "  \
-      "lacks. Over HTTP, it can also mean that a browser sent the request for a page of another site.",                \
+      "The user's ACL rules do not allow this command or name, the script is denied, or the lock was acquired with "   \
+      "a KEY that the request lacks. Over HTTP, it can also mean that a browser sent the request for a page of "       \
+      "another site, or that a node without a password does not serve this host name (see HTTP_HOSTS).",               \
       "Check ACL WHOAMI and ask an administrator for the permission, or pass the lock's KEY. In a browser, use the "   \
       "node's own site.")                                                                                              \
     X(NOPROTO, 400, "HELLO requested a protocol version other than 2 or 3.", "Request version 2 or 3.")                \
@@ -28,7 +29,9 @@
       "No node of this cluster provides the service that the command needs. The message says what is missing.",        \
       "Send the command to a cluster that has such nodes.")                                                            \
     X(LOADING, 503,                                                                                                    \
-      "There is no leader yet, it did not answer in time, or the node is recovering. The command was not executed.",   \
+      "There is no leader yet, it did not answer in time, or the node is recovering. The node may also be waiting "    \
+      "for an administrator's step that the message names, such as ACL LOAD or an upgrade. The command was not "       \
+      "executed.",                                                                                                     \
       "Retry; this is safe.")                                                                                          \
     X(UNCERTAIN, 504,                                                                                                  \
       "The leader did not reply in time. The command may have been executed, or may still be.",                        \
@@ -50,15 +53,19 @@
     X(LOCKED, 409,                                                                                                     \
       "Another owner holds the lock and the request did not ask to wait. With ONCE, it can also mean that the same "   \
       "owner holds the lock or waits for it, in which case the request never waits. The message names one holder "     \
-      "and counts the others.",                                                                                        \
+      "and counts the others. A restored cluster also gives this error until it begins to grant new locks.",           \
       "Retry, or pass WAIT (over HTTP, timeout).")                                                                     \
-    X(TIMEOUT, 408, "The WAIT time ran out before the lock was granted.", "Retry, or wait longer.")                    \
+    X(TIMEOUT, 408,                                                                                                    \
+      "The WAIT time ran out before the lock was granted. For GET /message, wait_ms passed before the message "        \
+      "ended.",                                                                                                        \
+      "Retry, or wait longer.")                                                                                        \
     X(DEADLOCK, 409,                                                                                                   \
       "Waiting for the lock would cause a deadlock. The message lists the cycle.",                                     \
       "Release the locks that you hold, then start over.")                                                             \
     X(STALE, 409,                                                                                                      \
       "The lock id does not belong to a current holder: the lock has expired or was released. The message names the "  \
-      "current token.",                                                                                                \
+      "current token. For LOCK.FORCE with TOKEN and QUEUE.DELETE with ID, the lock or topic has been replaced by a "   \
+      "newer one, and nothing was done.",                                                                              \
       "Stop the work that the lock protected, and acquire the lock again.")                                            \
     X(NOSESSION, 404, "The session has ended or never existed. Its locks were released.", "Create a new session.")     \
     X(CROSSGROUP, 422,                                                                                                 \
@@ -74,7 +81,8 @@
       "The request's fencing token is older than one that was granted or used since. The write was refused.",          \
       "You have lost the lock. Stop the work that it protected, and acquire it again.")                                \
     X(FULL, 507,                                                                                                       \
-      "The disk is full, or only its reserve is left. The command was not executed.",                                  \
+      "The disk is full, or only its reserve is left, or the command would exceed the database's quota or share of "   \
+      "the disk. The command was not executed.",                                                                       \
       "Free disk space. Reads and lock releases still work. If the message contains \"is larger than that whole "      \
       "limit\", only a higher limit helps.")                                                                           \
     X(OOM, 507,                                                                                                        \
@@ -94,7 +102,8 @@
     X(NOBATCH, 409, "No open batch of that name can take another member in the topic's Raft group. Nothing was stored.", \
       "Publish the batch's last message first, with AFTER, and give all its topics the same hash tag.")  \
     X(DUPLICATE, 409,                                                                                                  \
-      "A publish has the ID of an earlier one, and either NX or another KEY. Nothing was stored.",                     \
+      "A publish has the ID of an earlier one, and either NX or another KEY. With AFTER, it can also mean that an "    \
+      "open batch has that name. Nothing was stored.",                                                                 \
       "To publish another message, choose a new ID.")                                                                  \
     X(TOPICEXISTS, 409,                                                                                                \
       "A topic with this name already exists and has different options, or a stream has this name.",                   \
@@ -113,15 +122,16 @@
       "lease was abandoned or is too old.",                                                                            \
       "Use the value for this request only, and do not cache it. Call CACHE.LEASE again next time.")                   \
     X(STALERECEIPT, 409,                                                                                               \
-      "The receipt is no longer valid: the delivery was acknowledged, timed out, or went to another consumer. XACK "   \
-      "returns 0 instead of this error.",                                                                              \
+      "The receipt is no longer valid: its message was acknowledged, rejected, cancelled or delivered again. "         \
+      "QUEUE.EXTEND and QUEUE.NACK also fail once the visibility timeout has passed. XACK returns 0 instead of this "  \
+      "error.",                                                                                                        \
       "Stop processing the message, because another consumer may have it.")                                            \
     X(DEADLETTER, 409,                                                                                                 \
       "Another command of the transaction has failed, so this QUEUE.ACK has made its messages dead letters. The "      \
       "remaining commands were executed.",                                                                             \
       "Repair what the failed command should have stored, and then discard or redrive the dead letters.")              \
     X(EXECABORT, 400,                                                                                                  \
-      "A command between MULTI and EXEC was refused, so the transaction was not executed.",                            \
+      "A command between MULTI and EXEC was refused, or the database is full, so the transaction was not executed.",   \
       "Correct or remove the refused command; its own reply gives the reason.")                                        \
     X(UNBLOCKED, 409,                                                                                                  \
       "A blocked command was cancelled: CLIENT UNBLOCK ended it, a retry with the same IDEM id took its place, the "   \

@@ -363,7 +363,7 @@
     X(AUTH, "auth", "A wrong password.")                                                                                  \
     X(NOAUTH, "noauth", "A command before authentication, or a client that did not authenticate in time.")             \
     X(CROSS_PROTOCOL, "cross_protocol", "HTTP on the RESP or peer port.")                                                 \
-    X(CROSS_SITE, "cross_site", "An HTTP request that a browser sent for a page of another site.")                        \
+    X(CROSS_SITE, "cross_site", "An HTTP request for a page of another site, or under a host name that is not served.")   \
     X(CONNECTIONS, "connections", "A connection beyond the limit.")                                                       \
     X(TLS, "tls", "A TLS handshake failed or timed out, or a record was damaged.")                                           \
     X(TLS_OR_PLAIN, "tls_or_plain", "TLS on a plain port, or plain text on a TLS port.")                               \
