@@ -38,7 +38,7 @@ const struct cli_command CLI_COMMANDS[] = {
     {"lock acquire", cmd_lock_acquire, "NAME", 1, 1, false, "ttl wait mode permits owner lock-key once meta verify", "Acquires a lock and prints its lock_id and fencing token.",
      "synaxis lock acquire orders --ttl 1m --wait 10s\nsynaxis lock acquire orders --mode shared --json"},
     {"lock release", cmd_lock_release, "NAME LOCK_ID", 2, 2, false, "lock-key", "Releases a lock by its lock_id or token.", "synaxis lock release orders 4711"},
-    {"lock renew", cmd_lock_renew, "NAME LOCK_ID", 2, 2, false, "ttl lock-key", "Gives a held lock a new time to live. Without --ttl that is 30s, whatever it was before.",
+    {"lock renew", cmd_lock_renew, "NAME LOCK_ID", 2, 2, false, "ttl lock-key", "Gives a held lock a new time to live. Without --ttl, it gets its previous one again.",
      "synaxis lock renew orders 4711 --ttl 1m"},
     {"lock check", cmd_lock_check, "NAME TOKEN", 2, 2, false, "", "Exits with 0 if the token holds the lock or is its newest one, and otherwise with 1.",
      "synaxis lock check orders $SYNAXIS_TOKEN"},

@@ -131,8 +131,10 @@ int cmd_lock_release(struct cli *c)
 
 int cmd_lock_renew(struct cli *c)
 {
-    struct words w = {.n = 0};
-    words_lock_renew(&w, c->argv[0], c->argv[1], c->opt.ttl_ms);
+    struct words w = WORDS("LOCK.RENEW", c->argv[0], c->argv[1]);
+    if (c->opt.ttl_given) {
+        words_lock_renew(&w, c->argv[0], c->argv[1], c->opt.ttl_ms);
+    }
     words_lock_key(&w, lock_key(c));
     words_idem(&w);
     return cli_request(c, &w, 0, cli_show);
@@ -157,7 +159,7 @@ static int show_check(struct cli *c, slice_t reply)
     if (c->opt.json) {
         output_json(c->out, reply);
     } else {
-        fputs(newest ? "newest\n" : "stale: a newer token was granted\n", c->out);
+        fputs(newest ? "newest\n" : "stale: this is not the newest token of the lock\n", c->out);
     }
     return newest ? CLI_OK : CLI_FAILED;
 }

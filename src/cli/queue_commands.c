@@ -163,7 +163,7 @@ int cmd_queue_seek(struct cli *c)
         fprintf(c->err, "synaxis: %s looks like a time in seconds, and as an offset it would skip every message: nothing was done, use %s000\n", c->argv[1], c->argv[1]);
         return CLI_USAGE;
     }
-    int code = strcasecmp(c->argv[1], "BEGIN") == 0 ? CLI_OK : queue_confirm_for_group(c, "Skip all messages before that position for");
+    int code = strcasecmp(c->argv[1], "BEGIN") == 0 ? CLI_OK : queue_confirm_for_group(c, "Skip any waiting messages before that position for");
     return code == CLI_OK ? of_group(c, "QUEUE.SEEK", c->argv[1], QUEUE_CREATES_GROUP) : code;
 }
 

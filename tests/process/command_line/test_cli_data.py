@@ -193,3 +193,15 @@ def test_a_watch_follows_failures_and_nothing_is_zero_without_a_majority():
         done = synaxis(cluster, 'cache', 'state', 'key', '--json', node=1)
         versions = {row['node']: row['version'] for row in json.loads(done.stdout)['nodes']}
         assert versions['n1'] is None and versions['n3'] is None and 'unknown' in done.stderr, done
+
+
+def test_a_renewal_without_a_ttl_does_not_shorten_a_lock():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        lock_id = str(acquire(client, 'report', 'TTL', 3600000)['lock_id'])
+
+        def remaining_ms():
+            return json.loads(output(cluster, 'lock', 'info', 'report', '--json'))['holders'][0]['ttl_ms']
+        output(cluster, 'lock', 'renew', 'report', lock_id)
+        assert remaining_ms() > 3000000
+        output(cluster, 'lock', 'renew', 'report', lock_id, '--ttl', '20min')
+        assert 600000 < remaining_ms() <= 1200000
