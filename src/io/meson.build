@@ -57,6 +57,7 @@ io_files = files(
   'offline/reseed_common.c',
   'offline/restore.c',
   'offline/restore_backup.c',
+  'offline/restore_room.c',
   'offline/restore_shards.c',
   'offline/staged_store.c',
   'offline/standby_facts.c',

@@ -260,6 +260,7 @@ static void check_machine(struct switch_checks *k, const struct machine *all, ui
     uint64_t keys = share_of(all, n, "key_bytes");
     check_room(k, m, "key_limit_bytes", "memory for keys (CACHE_MEMORY)", MAX(keys, fact(m, "largest_group_bytes")));
     check_room(k, m, "topic_limit_bytes", "memory for topics (QUEUE_MEMORY)", share_of(all, n, "topic_bytes"));
+    check_room(k, m, "lock_limit_bytes", "memory for locks (LOCK_MEMORY)", share_of(all, n, "lock_bytes"));
     check_room(k, m, "disk_limit_bytes", "free storage", MAX(keys, fact(m, "key_bytes")));
 }
 

@@ -38,7 +38,7 @@ void standby_files_close(struct standby_files *f, bool remove_files);
 
 /* Appends STANDBY_FACTS fields of the status: the new cluster's shape, and this machine's data and limits. `dir` is
  * DATA_DIR's descriptor. A limit of 0 is unknown. */
-enum { STANDBY_FACTS = 10 };
+enum { STANDBY_FACTS = 12 };
 void standby_put_facts(const struct restore *r, bool is_loaded, int dir, struct buf *status);
 
 /* The last result of standby_refuses_acl_file, and a hash of its inputs. It starts zeroed. */

@@ -6,6 +6,7 @@
 #include "io/memory/allocator.h"
 #include "io/offline/data_owner.h"
 #include "io/offline/reseed_common.h"
+#include "io/offline/restore_room.h"
 #include "io/offline/restore_shards.h"
 #include "io/server.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
@@ -238,6 +239,9 @@ int restore_finish(struct restore *r)
     uint64_t applied = node_reseed_highest_index(r->node);
     uint64_t highest = applied > r->base.highest ? applied : r->base.highest;
     int code = reseed_first_index(begin_ms(r), r->newest_ms, highest, &job.index, r->error);
+    if (code == 0) {
+        restore_report_room(r);
+    }
     code = code == 0 && restore_splits(r) ? restore_split(r, begin_ms(r)) : code;
     code = code == 0 ? store_exit(node_reseed(r->node, &job, r->staged.store, r->error)) : code;
     code = code == 0 ? store_exit(staged_store_finish(&r->staged, true, r->error)) : code;

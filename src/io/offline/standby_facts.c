@@ -4,15 +4,12 @@
 #include "communication/resp_fields.h"
 #include "io/free_space.h"
 #include "io/network/listen_address.h"
+#include "io/offline/restore_room.h"
 #include "io/offline/restore_shards.h"
 #include "io/server.h"
 #include "io/startup/server_state.h"
 #include "io/startup/start_probe.h"
-#include "nodes/base_node/recovery/reshard.h"
-#include "nodes/base_node/replica/recorded_levels.h"
-#include "nodes/cache_node/group_cache.h"
-#include "nodes/queue_node/group_queue.h"
-#include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/node_state.h"
 #include "nodes/replicated/access/access_change.h"
 #include "nodes/replicated/access/access_machine.h"
 #include "nodes/service_calls.h"
@@ -22,41 +19,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* These are bytes of memory. The limits are 0 if they are not known. */
-struct seeded_data {
-    uint64_t keys, largest_group, topics, key_limit, topic_limit;
-};
-
-/* Measures the groups that this machine seeds. A group that will be split is assumed to divide evenly. */
-static struct seeded_data measure(const struct restore *r)
-{
-    const struct node_options *o = &r->node_options;
-    struct seeded_data d = {0};
-    uint32_t parent[NODE_GROUPS_MAX] = {0}, children[NODE_GROUPS_MAX] = {0};
-    for (uint32_t i = 0; i < o->groups; i++) {
-        parent[i] = restore_splits(r) ? reshard_parent(o, i) : i;
-        children[parent[i]]++;
-    }
-    for (uint32_t i = 0; i < o->groups; i++) {
-        const struct node_group *g = &r->node->groups[parent[i]];
-        if (r->plan.seeds[i]) {
-            uint64_t keys = cache_machine(g) != NULL ? cache_sm_usage(cache_machine(g)).bytes / children[g->id] : 0;
-            d.keys += keys;
-            d.largest_group = MAX(d.largest_group, keys);
-            d.topics += queue_machine(g) != NULL ? queue_sm_budgeted_bytes(queue_machine(g)->sm) / children[g->id] : 0;
-        }
-    }
-    if (r->node->layout.n_classes == 0) { /* Otherwise a node's share depends on the types of the others. */
-        uint64_t limit = services_memory_limits(r->node).effective;
-        d.key_limit = limit != 0 ? MIN(limit, o->memory_limit_bytes) : o->memory_limit_bytes;
-        d.topic_limit = MIN(levels_memory_limit(r->node, RESOURCE_QUEUES), o->memory_limit_bytes);
-    }
-    return d;
-}
-
 void standby_put_facts(const struct restore *r, bool is_loaded, int dir, struct buf *status)
 {
-    struct seeded_data d = is_loaded ? measure(r) : (struct seeded_data){0};
+    struct seeded_data d = is_loaded ? restore_measure(r) : (struct seeded_data){0};
     uint64_t free_bytes = store_backend_is_directory(&r->config) ? free_space_of(dir) : UINT64_MAX;
     struct buf others = {0};
     for (uint32_t i = 0; i < r->config.n_members && r->opt.every_node; i++) {
@@ -75,6 +40,8 @@ void standby_put_facts(const struct restore *r, bool is_loaded, int dir, struct 
     resp_field_u64(status, "key_limit_bytes", d.key_limit);
     resp_field_u64(status, "topic_bytes", d.topics);
     resp_field_u64(status, "topic_limit_bytes", d.topic_limit);
+    resp_field_u64(status, "lock_bytes", d.locks);
+    resp_field_u64(status, "lock_limit_bytes", d.lock_limit);
     resp_field_u64(status, "disk_limit_bytes", free_bytes == UINT64_MAX ? 0 : MAX(free_bytes, 1));
     buf_fini(&others);
 }

@@ -8,6 +8,7 @@ from backups.test_replay import Standby
 from harness import CALM, SANITIZER, Cluster, Skip, cluster_version, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, RespError, encode
 from support.archiver import Archiver
+from support.backups import tool
 from support.database_usage import is_full
 from support.status import run
 from support.upgrades import start_as, stop
@@ -113,16 +114,21 @@ def test_a_database_that_is_full_already_stops_the_upgrade() -> None:
                                      'databases': [], 'code': 0}
 
 
+def take_many_locks(cluster: Cluster) -> None:
+    """Takes about 10 MiB of locks."""
+    with cluster.nodes[0].client() as client:
+        for batch in range(30):
+            client.send(b''.join(encode('LOCK.ACQUIRE', f'lock{batch}-{i}', 'EXCLUSIVE', 'TTL', 3600000, 'META', 'x' * 1000) for i in range(300)))
+            assert not [reply for reply in (client.read() for _ in range(300)) if isinstance(reply, RespError)]
+
+
 def test_the_lower_defaults_of_version_13_wait_for_the_upgrade() -> None:
     """With 512 MiB, locks had 64 MiB and queues 128 MiB by default. They now have 8 MiB and 32 MiB."""
     if SANITIZER:
         raise Skip('a sanitizer needs more memory than the cap allows')
     with begun_by_the_last_release() as cluster:
         node = cluster.nodes[0]
-        with node.client() as client:
-            for batch in range(30):
-                client.send(b''.join(encode('LOCK.ACQUIRE', f'lock{batch}-{i}', 'EXCLUSIVE', 'TTL', 3600000, 'META', 'x' * 1000) for i in range(300)))
-                assert not [reply for reply in (client.read() for _ in range(300)) if isinstance(reply, RespError)]
+        take_many_locks(cluster)
         node.wrapper = ['prlimit', f'--data={512 << 20}']
         restart(cluster)
         found, = check(cluster, 1, (0, 'locks', 'full'))['databases']
@@ -134,17 +140,22 @@ def test_the_lower_defaults_of_version_13_wait_for_the_upgrade() -> None:
         assert node.metric('synaxis_queue_memory_bound_bytes') == 32 << 20
 
 
-def test_a_standby_checks_topics_against_the_limit_of_the_clusters_version() -> None:
+def test_a_promotion_and_a_restore_apply_the_limits_of_the_cluster_that_they_create() -> None:
+    """The source is at version 12, where these locks fit. The new cluster starts at 13, with 8 MiB for locks."""
     if SANITIZER:
         raise Skip('a sanitizer needs more memory than the cap allows')
+    small = ['prlimit', f'--data={512 << 20}']
     with begun_by_the_last_release() as cluster, Cluster(1, start=False) as new:
+        take_many_locks(cluster)
         restart(cluster)
         with Archiver(cluster) as archive:
             before = archive.catch_up()
-            with Standby(archive.path, new.nodes[0], wrapper=['prlimit', f'--data={1 << 30}']) as standby:
-                assert standby.reach(before)['topic_limit_bytes'] == 256 << 20
-                assert run(cluster.nodes, 'cluster', 'upgrade', '--wait').returncode == 0
-                standby.wait(lambda status: status['topic_limit_bytes'] == 96 << 20)
+            said = tool('restore', archive.path, '--check', env=new.nodes[0].env, wrapper=small)
+            assert 'LOCK_MEMORY is 8.0 MiB' in said and 'QUEUE_MEMORY' not in said, said
+            with Standby(archive.path, new.nodes[0], wrapper=small) as standby:
+                assert standby.reach(before)['topic_limit_bytes'] == 32 << 20
+                said = tool('promote', '--check', '--nodes', f'127.0.0.1:{cluster.nodes[0].resp}', env=new.nodes[0].env, code=1)
+                assert 'memory for locks (LOCK_MEMORY), but has 8.0 MiB' in said, said
 
 
 def test_missing_figures_stop_the_upgrade() -> None:
