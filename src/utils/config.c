@@ -189,7 +189,9 @@ bool config_set_from_file(struct loading *l, enum setting s, slice_t path, enum 
     if (ok) {
         slice_t rest = slice_of(contents.len > 0 ? (const void *)contents.ptr : "", contents.len), line = SLICE_NONE;
         config_next(&rest, '\n', &line);
+        l->is_indirect = true;
         ok = config_set(l, s, line, source, where);
+        l->is_indirect = false;
         buf_clear(&l->c->values[s].path);
         ok = ok && resolve_home(l, what, path, &l->c->values[s].path);
     }

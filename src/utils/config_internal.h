@@ -11,6 +11,7 @@ struct loading {
     struct buf *error;
     const char *file; /* the one of --config */
     bool prefixed;    /* the variable that is read begins with SYNAXIS_ */
+    bool is_indirect; /* The value is read from the file that NAME_FILE names. */
     /* These say whether the current line, and each setting's value, are in the part of the file that `synaxis init` wrote. */
     bool in_init_block, is_from_init[SETTING_COUNT];
 };

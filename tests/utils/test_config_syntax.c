@@ -329,6 +329,12 @@ static void likely_mistakes_are_not_accepted_silently(void **state)
         snprintf(settings, sizeof settings, "| REQUIREPASS=%s", placeholders[i]);
         refuses(settings, "REQUIREPASS=***~not expanded");
     }
+    static const struct fake_file secrets[] = {
+        {"random", "k7$(Qp2)x!Lm9\n", 0}, {"variable", "\"${HUNTER}\"\n", 0}, {NULL, NULL, 0}};
+    refuses("| REQUIREPASS=k7$(Qp2)x!Lm9", "not expanded~REQUIREPASS_FILE");
+    assert_true(load("| REQUIREPASS_FILE=random", secrets));
+    assert_string_equal(config_text(&c, SETTING_REQUIREPASS), "k7$(Qp2)x!Lm9");
+    assert_false(load("| REQUIREPASS_FILE=variable", secrets));
     refuses("| DATA_DIR=$STATE_DIRECTORY/data", "DATA_DIR~not expanded");
     accepts("| HOME=/root DATA_DIR=$HOME/data");
     assert_int_equal(c.warnings.len, 0);

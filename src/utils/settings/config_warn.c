@@ -56,6 +56,13 @@ void config_refuse_repeat(struct loading *l, const char *name, const char *where
     buf_printf(l->error, "%s (%s) is given more than once, with different values: give only one", name, where);
 }
 
+/* A generated password can contain any characters, so a secret in its own file is suspect only by how it begins. */
+static bool is_unexpanded(const struct loading *l, slice_t value)
+{
+    slice_t text = config_unquoted(value);
+    return config_has_placeholder(value) && (!l->is_indirect || text.ptr[0] == '$' || text.ptr[0] == '{');
+}
+
 bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, const char *where)
 {
     const struct setting_info *info = &setting_table[s];
@@ -70,13 +77,17 @@ bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, c
     } else if (info->type == SETTING_TYPE_CAPACITY && bare && parsed > PLAUSIBLE_ENTRIES_MAX) {
         snprintf(advice, sizeof advice, "write %llub for bytes, or at most %d for entries", number,
                  PLAUSIBLE_ENTRIES_MAX);
-    } else if (config_has_placeholder(value)) {
+    } else if (is_unexpanded(l, value)) {
         snprintf(advice, sizeof advice, "variables in a value are not expanded, so write the value itself");
     }
     if (advice[0] != '\0') {
         buf_printf(l->error, "%s=", info->name);
         log_escape_text(l->error, info->type == SETTING_TYPE_SECRET ? SLICE_LIT("***") : value);
         buf_printf(l->error, " (%s) is ambiguous: %s", where, advice);
+        if (info->type == SETTING_TYPE_SECRET && !l->is_indirect) {
+            buf_printf(l->error, ". If this is the secret itself, put it into a file, and name that in %s_FILE",
+                       info->name);
+        }
     }
     return advice[0] != '\0';
 }
