@@ -192,7 +192,8 @@ class RunningJob:
         self._postponement = min(max(age, DEPLOYMENT_PAUSE_MIN), DEPLOYMENT_PAUSE_MAX)
         if len(names := self._app._named(self.task)) > 1:
             raise LookupError(f'{self.task!r} could mean {" or ".join(names)}: enqueue the task by its full name')
-        raise LookupError(f'this worker has no task named {self.task!r}: import the module that defines it')
+        raise LookupError(f'this worker has no task named {self.task!r}: import the module that defines it, '
+                          'by the same path as its producer')
 
     def _call_in_hooks(self) -> object:
         self._check()

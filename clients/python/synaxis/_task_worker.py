@@ -98,7 +98,7 @@ class TaskWorker(Worker):
         if error.code == 'NOTOPIC':
             self._app._created.clear()  # The next attempt creates the topic again.
             await self.settle('QUEUE.NACK', job._delivery.receipt, 'SILENT')
-        elif may_pass(error):
+        elif may_pass(error) and error.code != 'NOGROUP':
             raise error
         else:
             job._is_final = True

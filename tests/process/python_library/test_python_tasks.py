@@ -260,6 +260,17 @@ def test_a_refused_link_of_a_chain_fails_only_its_own_job():
         assert [job.status().state for job in jobs] == ['succeeded', 'failed', 'succeeded']
 
 
+def test_a_chain_to_a_topic_of_another_consumer_group_fails_at_once_with_its_cause():
+    with application() as (app, client):
+        client.queue('mail').create(partitions=1)
+        client.command('QUEUE.SEEK', 'mail', 'GROUP', 'audit', 'BEGIN')
+        runs, follow = [], app.remote('follow', queue='mail')
+        job = app.task(lambda: runs.append(follow.chain()), name='lead', retries=3).enqueue()
+        drain(app)
+        status = job.status()
+        assert status.state == 'failed' and 'NOGROUP' in str(status.error) and len(runs) == 1, (status, runs)
+
+
 def test_async_tasks_hooks_and_time_limits():
     with application(retries=1) as (app, _):
         tenant, errors, loops, ran = contextvars.ContextVar('tenant'), [], set(), []
