@@ -105,7 +105,7 @@ restore:
   file: ""
   # A time, or "latest". If it is set, `file` names a directory in the archive's claim instead.
   until: ""
-  # For how long the restored cluster grants no new lock, such as "2m" or "0s". The default is LOCK_TTL after an archive.
+  # For how long the restored cluster grants no new lock, such as "2m" or "0s". The default is LOCK_TTL.
   lockPause: ""
   # For `helm template` only: the job checks that the restore would work, and uses no node's volume.
   check: false
