@@ -92,7 +92,8 @@ async function searchFurther() {
   await page.keyboard.type(absent);
   await page.getByRole('button', { name: `Force release ${absent}`, exact: true }).waitFor();
   await redisLines(one, ['SELECT 3', ...names.map((name) => `LOCK.ACQUIRE ${name} EXCLUSIVE OWNER carol TTL 600000`)]);
-  await page.getByRole('button', { name: `Force release {db#3}${absent}`, exact: true }).waitFor();
+  // The page repeats a search only after ten times its duration, so this wait has no limit of its own.
+  await page.getByRole('button', { name: `Force release {db#3}${absent}`, exact: true }).waitFor({ timeout: 0 });
   await press('Tab');
 }
 

@@ -172,7 +172,7 @@ class Node:
         return 2 * min(self.connect_time, OTHER_NODE_TIMEOUT) if self.connect_time < math.inf else 0
 
     async def routes(self, timeout: float, has_peers: bool) -> Routes | None:
-        """Asks the node which Raft groups it leads. None means that it is too old to say."""
+        """Asks the node which Raft groups it leads. None means that it has refused, or that its reply is malformed."""
         deadline, routes = now() + timeout, None
         with self._mutex:
             connection, self._spare = self._spare, None
