@@ -65,11 +65,11 @@ static uint64_t hit_expiry_ms(void)
     return cacher_hit(cacher, cacher_place(cacher, 0, KEY), KEY, &item) ? item.expire_ms : 0;
 }
 
-/* Completes an APPEND, which keeps the TTL, and makes this node the key's owner. */
-static void finish_append(void)
+/* Completes an APPEND, which keeps the TTL. */
+static void finish_append(enum cacher_outcome outcome)
 {
     line_op_encode(&op, LINE_APPEND, SLICE_LIT("w"));
-    cacher_wrote(cacher, 0, KEY, buf_slice(&op), CACHER_DONE_OWNED, EPOCH, 7, 8, 100);
+    cacher_wrote(cacher, 0, KEY, buf_slice(&op), outcome, EPOCH, 7, 8, 100);
 }
 
 /* Leaves a cacher that has a lease, and has asked for the key. */
@@ -121,11 +121,15 @@ static void test_an_answer_that_took_most_of_its_ttl_serves_no_read(void **state
     assert_int_equal(requests, 2);
 }
 
-static void test_an_immediate_answer_serves_its_read_however_short_the_ttl(void **state)
+static void test_an_immediate_answer_with_a_tiny_ttl_serves_only_earlier_reads(void **state)
 {
     (void)state;
+    run(LINE_GET);
     answer(1);
     assert_int_equal(replies, 1);
+    assert_int_equal(requests, 2);
+    answer(1);
+    assert_int_equal(replies, 2);
     assert_int_equal(hit_expiry_ms(), 0);
 }
 
@@ -135,22 +139,33 @@ static void test_a_write_that_keeps_the_ttl_does_not_postpone_the_refresh(void *
     answer(TTL_MS);
     set_time(TTL_MS * 3 / 4);
     run(LINE_APPEND);
-    finish_append();
+    finish_append(CACHER_DONE_OWNED);
     assert_int_equal(hit_expiry_ms(), START_MS + TTL_MS);
     set_time(FAST_LEADER_MS);
     assert_int_equal(hit_expiry_ms(), 0);
 }
 
-static void test_a_read_after_a_slow_write_asks_the_home(void **state)
+static void check_a_read_after_a_slow_write(enum cacher_outcome outcome)
 {
-    (void)state;
     answer(TTL_MS);
     run(LINE_APPEND);
     set_time(FAST_LEADER_MS);
     run(LINE_GET);
-    finish_append();
+    finish_append(outcome);
     assert_int_equal(replies, 1);
     assert_int_equal(requests, 2);
+}
+
+static void test_a_read_after_a_slow_write_asks_the_home(void **state)
+{
+    (void)state;
+    check_a_read_after_a_slow_write(CACHER_DONE_OWNED);
+}
+
+static void test_a_read_after_a_slow_refusal_asks_the_home(void **state)
+{
+    (void)state;
+    check_a_read_after_a_slow_write(CACHER_NOT_DONE);
 }
 
 int main(void)
@@ -158,9 +173,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_copy_shows_its_whole_ttl_but_is_refreshed_early, begin, end),
         cmocka_unit_test_setup_teardown(test_an_answer_that_took_most_of_its_ttl_serves_no_read, begin, end),
-        cmocka_unit_test_setup_teardown(test_an_immediate_answer_serves_its_read_however_short_the_ttl, begin, end),
+        cmocka_unit_test_setup_teardown(test_an_immediate_answer_with_a_tiny_ttl_serves_only_earlier_reads, begin, end),
         cmocka_unit_test_setup_teardown(test_a_write_that_keeps_the_ttl_does_not_postpone_the_refresh, begin, end),
         cmocka_unit_test_setup_teardown(test_a_read_after_a_slow_write_asks_the_home, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_read_after_a_slow_refusal_asks_the_home, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

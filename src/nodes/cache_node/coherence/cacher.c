@@ -547,11 +547,11 @@ void cacher_wrote(struct cacher *c, uint32_t group, slice_t key, slice_t op, enu
     bool snooped = f->snoop_epoch == epoch && f->snoop_seq > seq && !MUTANT("S58");
     bool this_lease = lease_lives(c, g) && (seq > g->lease_no || MUTANT("LEASE_OWNER")); /* A home numbers leases and ownership with one counter. */
     bool ours = outcome == CACHER_DONE_OWNED && epoch == g->epoch && this_lease && !snooped && !f->unsure && l->version == version &&
-                version == f->newest && !copy_needs_refresh(l, c->now_ms);
+                version == f->newest;
     bool failed = outcome == CACHER_NOT_DONE && !f->unsure && !f->any_done && l->life == g->life && lease_lives(c, g);
     f->unsure = f->any_done = false;
     f->newest = 0;
-    cacher_step(c, l, ours ? MESI_DONE_E : failed ? MESI_FAILED : MESI_DONE, NULL);
+    cacher_step(c, l, copy_needs_refresh(l, c->now_ms) ? MESI_DONE : ours ? MESI_DONE_E : failed ? MESI_FAILED : MESI_DONE, NULL);
 }
 
 void cacher_drop(struct cacher *c, uint32_t group, slice_t key)

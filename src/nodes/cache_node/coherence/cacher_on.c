@@ -9,12 +9,10 @@ static bool is_old(const struct flight *f, const struct cache_msg *m)
     return f->snoop_epoch == m->epoch && f->snoop_seq > m->seq;
 }
 
-/* Returns true if the key may have expired since the request was sent. An answer within the same millisecond is never
- * late, because asking again would not bring a newer one. */
+/* Returns true if the key may have expired since the request was sent. */
 static bool is_late(const struct cacher *c, const struct flight *f, const struct cache_msg *m)
 {
-    return m->item.exists && m->item.expire_ms != 0 && f->asked_ms < c->now_ms &&
-           copy_refresh_ms(f->asked_ms, f->asked_ms + m->item.expire_ms) <= c->now_ms;
+    return m->item.exists && m->item.expire_ms != 0 && copy_refresh_ms(f->asked_ms, f->asked_ms + m->item.expire_ms) <= c->now_ms;
 }
 
 static bool is_reading(const struct line *l)
@@ -50,11 +48,12 @@ static bool on_data(struct cacher *c, const struct cache_msg *m)
         borrow_hand_back(c, l);
         return true;
     }
-    if (!lease_lives(c, g) || is_late(c, f, m)) {
+    /* Within the same millisecond, asking again would bring the same answer, so it serves the reads that preceded it. */
+    if (!lease_lives(c, g) || (is_late(c, f, m) && f->asked_ms < c->now_ms)) {
         cacher_step(c, l, MESI_LOST, m); /* who sent it may lead no more: asked again, under a lease */
         return true;
     }
-    if (m->grant == CACHE_GRANT_ONCE) {
+    if (m->grant == CACHE_GRANT_ONCE || (is_reading(l) && is_late(c, f, m))) {
         borrow_serve_once(c, l, m);
         return true;
     }
