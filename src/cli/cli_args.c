@@ -27,7 +27,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"watch", 'w', OPT_FLAG, AT(watch), 0, 0, NULL, "print repeatedly until interrupted"},
     {"can-stop", 0, OPT_TEXT, AT(can_stop), 0, 0, "NODE", "only say whether that node may be stopped now: exit code 0 for yes, 1 for no, with the reason"},
     {"interval", 0, OPT_DURATION, AT(interval_ms), 50, 3600000, "TIME", "the interval for --watch, or between polls (default 1s)"},
-    {"ttl", 0, OPT_DURATION, AT(ttl_ms), LIMIT_TTL_MS_MIN, LIMIT_EXPIRY_MS, "TIME", "time to live of the lock or session (default 30s), or of the key"},
+    {"ttl", 0, OPT_DURATION, AT(ttl_ms), LIMIT_TTL_MS_MIN, LIMIT_EXPIRY_MS, "TIME", "time to live of the lock or session (for a new one, default 30s), or of the key"},
     {"wait", 0, OPT_DURATION, AT(wait_ms), 0, LIMIT_TTL_MS, "TIME", "wait this long for the lock, a new holder or a result (default: no limit; lock acquire and queue publish do not wait)"},
     {"wait", 0, OPT_FLAG, AT(until_done), 0, 0, NULL, "show progress until the change is done; --timeout then limits the whole wait (default 10m)"},
     {"mode", 0, OPT_TEXT, AT(mode), 0, 0, "MODE", "exclusive (default) or shared"},

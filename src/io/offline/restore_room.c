@@ -40,20 +40,25 @@ struct seeded_data restore_measure(const struct restore *r)
     return d;
 }
 
-static void report_excess(const struct restore *r, const char *what, const char *setting, uint64_t used, uint64_t limit)
+/* Reports if an average node's part of the cluster's data would exceed a limit by more than the usual overshoot. */
+static void report_excess(const struct restore *r, const char *what, const char *setting, uint64_t seeded,
+                          uint64_t limit)
 {
-    if (limit != 0 && used > limit) {
+    const struct node_options *o = &r->node_options;
+    bool is_pbft = consensus_is_bft(o->protocol);
+    uint32_t nodes = r->config.n_members, replicas = is_pbft ? nodes : MIN(o->replication_factor, nodes);
+    uint64_t used = seeded * replicas / (r->opt.every_node && !is_pbft ? 1 : nodes);
+    if (limit != 0 && used > limit + limit / 16) {
         buf_printf(r->report,
-                   "the %s take %.1f MiB, but %s is %.1f MiB here: raise it before you start the node, or new %s will "
-                   "be refused\n",
-                   what, (double)used / 1048576, setting, (double)limit / 1048576, what);
+                   "each node needs about %.1f MiB for %s, but %s is %.1f MiB here: raise it before you start the "
+                   "nodes, or new %s will be refused\n",
+                   (double)used / 1048576, what, setting, (double)limit / 1048576, what);
     }
 }
 
 void restore_report_room(const struct restore *r)
 {
     struct seeded_data d = restore_measure(r);
-    report_excess(r, "keys", "CACHE_MEMORY", d.keys, d.key_limit);
     report_excess(r, "messages", "QUEUE_MEMORY", d.topics, d.topic_limit);
     report_excess(r, "locks", "LOCK_MEMORY", d.locks, d.lock_limit);
 }

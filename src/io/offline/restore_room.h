@@ -13,7 +13,8 @@ struct seeded_data {
 /* Measures the groups that this machine seeds. A group that will be split is assumed to divide evenly. */
 struct seeded_data restore_measure(const struct restore *r);
 
-/* Adds a line to the report for each limit that the data exceeds on this machine. */
+/* Adds a line to the report if the topics or the locks would not fit. Keys are left out, because they may be evicted.
+ */
 void restore_report_room(const struct restore *r);
 
 #endif

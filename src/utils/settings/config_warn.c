@@ -57,10 +57,10 @@ void config_refuse_repeat(struct loading *l, const char *name, const char *where
 }
 
 /* A generated password can contain any characters, so a secret in its own file is suspect only by how it begins. */
-static bool is_unexpanded(const struct loading *l, slice_t value)
+static bool is_unexpanded(slice_t value, bool is_in_own_file)
 {
     slice_t text = config_unquoted(value);
-    return config_has_placeholder(value) && (!l->is_indirect || text.ptr[0] == '$' || text.ptr[0] == '{');
+    return config_has_placeholder(value) && (!is_in_own_file || text.ptr[0] == '$' || text.ptr[0] == '{');
 }
 
 bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, const char *where)
@@ -77,14 +77,14 @@ bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, c
     } else if (info->type == SETTING_TYPE_CAPACITY && bare && parsed > PLAUSIBLE_ENTRIES_MAX) {
         snprintf(advice, sizeof advice, "write %llub for bytes, or at most %d for entries", number,
                  PLAUSIBLE_ENTRIES_MAX);
-    } else if (is_unexpanded(l, value)) {
+    } else if (is_unexpanded(value, l->is_indirect)) {
         snprintf(advice, sizeof advice, "variables in a value are not expanded, so write the value itself");
     }
     if (advice[0] != '\0') {
         buf_printf(l->error, "%s=", info->name);
         log_escape_text(l->error, info->type == SETTING_TYPE_SECRET ? SLICE_LIT("***") : value);
         buf_printf(l->error, " (%s) is ambiguous: %s", where, advice);
-        if (info->type == SETTING_TYPE_SECRET && !l->is_indirect) {
+        if (info->type == SETTING_TYPE_SECRET && !is_unexpanded(value, true)) {
             buf_printf(l->error, ". If this is the secret itself, put it into a file, and name that in %s_FILE",
                        info->name);
         }
