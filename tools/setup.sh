@@ -19,6 +19,7 @@
 #     debhelper   the tool that configures the build of the Debian package
 #     helm        Helm, for the chart
 #     rclone      rclone, which ships an archive
+#     compose     Docker Compose, which checks the Compose files without an engine
 #     site        MkDocs, which builds the manual as a site
 #     wheel       pip and setuptools, which build and install the Python library
 #   kubernetes  what ./test --long kubernetes needs besides Helm: the API server, the controller manager, kubectl and etcd
@@ -381,6 +382,7 @@ packages_of() {
     wheel) echo python3-pip python3-setuptools python3-wheel python3-venv python3-redis ;;
     archive) echo busybox-static dnsmasq-base openssl iproute2 ;;
     fresh) echo debootstrap ;;
+    compose) echo docker-compose ;;
     engine) echo "$engine_packages" ;;
     fuzz) echo "$run_packages $test_libraries $fuzz_packages" ;;
     *) return 1 ;;
@@ -422,7 +424,7 @@ dry=no list=no
 [ $# -gt 0 ] || usage
 steps="" packages="" from_dpkg=""
 for step in "$@"; do
-    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues frameworks recent-python prometheus browser helm rclone site wheel package lintian ccache"
+    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues frameworks recent-python prometheus browser helm rclone compose site wheel package lintian ccache"
     steps="$steps $step"
 done
 for step in $steps; do

@@ -35,7 +35,7 @@ PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis
 PROCESS_PACKAGES = {'drivers': r"'npm'|celery|\.m?js\b", 'more-drivers': r"'go'|golang|django|flask", 'job-queues': r'ruby-sidekiq|php-|python3-rq',
                     'frameworks': r'fastapi|gunicorn|uwsgi|gevent|pytest', 'recent-python': 'recent_python',
                     'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'", 'wheel': "'pip'",
-                    'rclone': r"need\('rclone'", 'debhelper': 'dh_auto_configure'}
+                    'rclone': r"need\('rclone'", 'debhelper': 'dh_auto_configure', 'compose': 'compose_config'}
 
 
 @dataclass(frozen=True)

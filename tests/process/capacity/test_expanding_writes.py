@@ -192,7 +192,11 @@ def test_expansions_in_full_cache_memory_refuse_no_neighbour():
 def test_expansions_in_full_queue_memory_refuse_no_neighbour():
     text = "for i = 1, 20000 do redis.call('QUEUE.PUBLISH', KEYS[1], 'x', 'DELAY', 3600000, 'ID', ARGV[1] .. i) end"
     with cluster_of(3, small_disks=False, QUEUE_MEMORY='4mb') as cluster:
-        fill_at_once(cluster, [3, 4], [lambda tag: [('EVAL', text, 1, '{t}topic', tag)]], 'OOM')
-        with client_of(cluster.nodes[-1], NEIGHBOUR) as client:
-            for _ in range(20):
-                client.cmd('QUEUE.PUBLISH', '{t}topic', 'x', 'DELAY', 3600000)
+        # One script stores more than the whole limit. The first neighbour uses the reserve, which a second large database
+        # may take. The other neighbour therefore stays below the 256th of the limit that every database gets.
+        for large, neighbour, partitions in (3, NEIGHBOUR, 32), (4, NEIGHBOUR + 1, 1):
+            fill_at_once(cluster, [large], [lambda tag: [('EVAL', text, 1, '{t}topic', tag)]], 'OOM')
+            with client_of(cluster.nodes[-1], neighbour) as client:
+                client.cmd('QUEUE.CREATE', '{t}topic', 'PARTITIONS', partitions)
+                for _ in range(20):
+                    client.cmd('QUEUE.PUBLISH', '{t}topic', 'x', 'DELAY', 3600000)
