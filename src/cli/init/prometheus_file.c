@@ -62,7 +62,7 @@ bool prometheus_file_read_own_part(const struct init *in, slice_t template, stru
     if (edited != 0) {
         fprintf(in->cli->err,
                 "synaxis: init: nothing was changed, because line %u of %s was edited by hand, and would be lost. "
-                "Put further jobs and new sections at the end of the file, after a line \"" END_LINE
+                "Put further jobs, and then new sections, at the end of the file, after a line \"" END_LINE
                 "\". For other changes, run Prometheus from a copy of the folder, and delete this file.\n",
                 edited, path);
     } else {
