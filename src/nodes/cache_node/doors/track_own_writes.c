@@ -99,7 +99,9 @@ bool track_notify(struct node *n, struct conn *c, slice_t key)
     struct held_invalidations *h = hold(n, c, key);
     h->awaits_reply &= awaits_reply;
     h->all_keys |= all_keys;
-    if (h->keys.len > HELD_BYTES_MAX) {
+    /* One write can name many keys to every client in a single turn, and only pushes close a client within a turn. */
+    uint64_t memory_bytes = n->opt.client_memory_bytes;
+    if (h->keys.len > HELD_BYTES_MAX || (memory_bytes != 0 && n->doors->owed_bytes > memory_bytes)) {
         release(n, c);
     }
     return false;
