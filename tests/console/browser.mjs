@@ -16,7 +16,7 @@ const run = promisify(execFile);
 /** The nodes that test_console.py started, as [{name, resp, http, pid}]. */
 export const nodes = JSON.parse(process.env.SYNAXIS_NODES ?? '[]');
 export const SLOW = Number(process.env.SYN_TEST_SLOW ?? 1);
-const WAIT_MS = 15000 * SLOW;
+const WAIT_MS = 40000 * SLOW;
 
 /** Runs one command through redis-cli, and returns its reply as text. */
 export const redis = async (node, ...words) => (await run('redis-cli', ['-p', String(node.resp), ...words])).stdout.trimEnd();

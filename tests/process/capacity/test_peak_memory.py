@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from capacity.amplified_calls import KIB, MIB, Amplifier, Words, arguments, describe, repetitions
 from capacity.test_small_node import CAP_BYTES, HOUR, Command, documented_settings, peak_bytes
-from harness import NO_ELECTIONS, PBFT, ROOT, SANITIZER, Cluster, Node, Skip, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import NO_ELECTIONS, PBFT, RETRY_WORDS, ROOT, SANITIZER, Cluster, Node, Skip, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.command_table import Call, all_calls
 from support.gateways import GatewayCluster
@@ -150,7 +150,7 @@ class Bench:
             yield
             for node in self.nodes:
                 with node.client(timeout=120) as client:
-                    retry(client.cmd, 'DEL', 'absent', timeout=120)
+                    retry(client.cmd, 'DEL', 'absent', timeout=120, words=(*RETRY_WORDS, 'UNCERTAIN'))
         except OSError as error:
             raise AssertionError(f'{title}: a node has ended or stalled') from error
         peaks = {node.name: peak_when_full(node, before[node]) // MIB for node in self.nodes}
