@@ -4,7 +4,7 @@ import re
 import shutil
 import signal
 
-from harness import CALM, PBFT, RETRY_WORDS, Cluster, needs_one_program, needs_raft, released, retry, wait_for
+from harness import CALM, PBFT, RETRY_WORDS, Cluster, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from support.growth import grow
 from support.status import can_stop, status
 from traits import traits
@@ -59,9 +59,10 @@ def test_versions_of_all_nodes():
     needs_one_program('this test has its own')
     old = released()
     with Cluster(3, start=False) as cluster:
-        for node in cluster.nodes:
+        for node in cluster.all:
             node.start(old)
         cluster.wait_ready()
+        wait_raised(cluster)  # A new PBFT cluster serves before it has reached the version that an upgrade requires.
         for node in (cluster.nodes[0], cluster.nodes[2]):
             assert node.terminate() == 0
             node.start()

@@ -4,7 +4,7 @@ import re
 import threading
 import time
 
-from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, acquire, cluster_version, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import ProtocolError, RespError, as_map, encode, text
 from support.locks import hang_up, no_majority
 from support.transactions import pipeline, together
@@ -452,7 +452,8 @@ def test_a_topic_that_was_made_again_is_found():
         def published():
             got = together(one, ('QUEUE.PUBLISH', '{t}t', 'z', 'KEY', 'k'))
             return got if isinstance(got, list) else None
-        assert wait_for('the new topic to be known', published)[0].endswith(':2')
+        # From version 13 on, the new topic continues the offsets of the deleted one.
+        assert wait_for('the new topic to be known', published)[0].endswith(':2' if cluster_version(cluster.nodes[0]) >= 13 else ':1')
 
 
 def test_a_transaction_waiting_for_a_topic_stores_its_arguments_once():
