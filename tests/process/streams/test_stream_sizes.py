@@ -68,7 +68,7 @@ def test_every_command_reads_an_entry_larger_than_a_frame():
     check_every_read(5 * MIB)
 
 
-@traits(tier='full')
+@traits(tier='full', all_cores=True)
 def test_every_command_reads_the_largest_entry():
     check_every_read(64 * MIB)
 
