@@ -110,7 +110,9 @@ struct state_row queue_state_of(const struct state_query *q, const struct partit
     struct state_row row = pos != NULL                               ? state_at_position(q, pos, offset)
                            : q->group.len > 0 || p->n_positions == 0 ? state_for_new_group(q, p, offset)
                                                                      : state_in_all_groups(q, p, offset);
-    if (request != NULL && row.state == JOB_FINISHED) { /* The consumer group that it names does not exist yet. */
+    /* A message waits for the consumer group that it names, even if that is missing and the others are done with it. */
+    bool lacks_group = request != NULL && request->group != 0 && position_by_digest(p, request->group) == NULL;
+    if (request != NULL && (row.state == JOB_FINISHED || (row.state == JOB_DEAD && lacks_group))) {
         row = state_for_new_group(q, p, offset);
     }
     row.offset = offset;
