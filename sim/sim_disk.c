@@ -123,7 +123,6 @@ void sim_disk_drop(struct sim_node *n)
     }
     n->queue_count = n->in_flight = 0;
     n->syncing = n->job_runs = false;
-    n->backlog_reads = 0;
     while (n->jobs != NULL) {
         struct disk_job *j = n->jobs;
         n->jobs = j->next;
@@ -308,7 +307,6 @@ static void job_add(struct sim *s, struct sim_node *n, struct effect *e)
     syn_assert(j != NULL);
     j->type = e->type;
     disk_job_of(e, &j->job);
-    n->backlog_reads += j->type == EF_BACKLOG_READ;
     if (!n->job_runs) {
         job_begin(s, n, j);
         return;
@@ -337,7 +335,6 @@ static void job_done(struct sim *s, struct sim_node *n, struct disk_job *done)
 {
     struct store_job *j = &done->job;
     struct event ev;
-    n->backlog_reads -= done->type == EF_BACKLOG_READ;
     recovery_before_job(s, n, j);
     store_job_run(n->store, j);
     recovery_after_job(s, n);

@@ -147,7 +147,6 @@ struct sim_node {
     uint64_t disk_hangs_until_us; /* No flush that begins before this time ends before it. */
     struct disk_job *jobs; /* that wait for the one that runs */
     bool job_runs;
-    uint32_t backlog_reads; /* This many of the queued and running jobs read messages. */
     struct durable_group durable[SIM_GROUPS_MAX]; /* what is on the disk for certain */
     struct durable_group tail[SIM_GROUPS_MAX];    /* with what is still on its way there */
     bool unsynced_at_death;

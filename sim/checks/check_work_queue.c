@@ -272,14 +272,13 @@ void queue_check_member(struct sim *s, const struct sim_op *o)
     }
 }
 
-/* Returns true if the consumer has been given messages whose reply has a reason to be slow, so that it is not idle. A
- * reply in tiny pieces takes a round trip for each few of them, and a read from the disk waits for earlier writes. */
-static bool awaits_reply(const struct sim *s, const struct sim_client *client, const struct queue_ask *a)
+/* Returns true if messages may still be on their way to the consumer, in a reply that travels in tiny pieces. Each few
+ * pieces take a round trip, and the consumer is not idle meanwhile. */
+static bool awaits_pieces(const struct sim *s, const struct queue_ask *a)
 {
-    bool is_slow = s->r->reached[BOUND_WHOLE_REPLY_BYTES] > 0 || s->nodes[client->node].backlog_reads > 0;
     uint64_t consumer = queue_consumer_hash(a->consumer);
     const struct model_topic *t = &s->queue->topics[a->topic];
-    for (uint32_t k = 0; k < t->n_parts && is_slow; k++) {
+    for (uint32_t k = 0; k < t->n_parts && s->r->reached[BOUND_WHOLE_REPLY_BYTES] > 0; k++) {
         struct model_position *pos = &t->parts[k].positions[a->group];
         for (uint64_t o = 0; pos->exists && o < t->parts[k].count; o++) {
             const struct model_pend *x = model_pend(pos, o);
@@ -306,7 +305,7 @@ void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, struct mo
         const struct queue_ask *a =
             s->clients[i].state == CLIENT_WAITS && o->kind == OP_QUEUE ? queue_ask_of(s, o) : NULL;
         if (a != NULL && a->kind == ASK_CONSUME && a->topic == topic && a->group == group &&
-            s->now_us >= o->sent_us + handover_us(s) && !awaits_reply(s, &s->clients[i], a)) {
+            s->now_us >= o->sent_us + handover_us(s) && !awaits_pieces(s, a)) {
             sim_fail(s, "Q16: the message of o%llu has waited while client %u of g%u was idle",
                      (unsigned long long)m->op, i, group);
         }

@@ -289,10 +289,6 @@ void report_check_waiting(struct job_history *h, const struct job_wait *w)
     uint64_t over_us, now_us = e->sim->now_us;
     /* A reply that travels in tiny pieces needs a round trip for every few of them. */
     uint64_t patience_us = e->sim->r->reached[BOUND_WHOLE_REPLY_BYTES] > 0 ? PATIENCE_US : PROMPT_US;
-    /* A reply may need messages from the disk, and their reads wait for its earlier writes. */
-    for (uint32_t i = 0; i < e->sim->n_nodes; i++) {
-        patience_us = e->sim->nodes[i].backlog_reads > 0 ? max_u64(patience_us, SECOND) : patience_us;
-    }
     /* A node that meets a deleted topic looks up all topics of the wait again, one after another. */
     for (uint32_t i = 0; i < w->count && h->has_deleted; i++) {
         if (history_has_operation(h, w->jobs[i], OPERATION_DELETE, w->jobs[i]->sent_us, NEVER_US)) {

@@ -22,9 +22,6 @@ LAST_RELEASE, TOO_OLD = 'd033241', '5c298e9'
 # that a transaction stops at a limit, and that EXEC fails with OOM instead of EXECABORT in a full database.
 INTENDED_BREAKS = ('a_commit_that_is_larger_than_the_whole_quota_fails_its_job', 'a_commit_that_stops_halfway_is_not_repeated',
                    'a_stop_returns_the_message_of_a_waiting_commit')
-# The relay of this scenario forwards a pipeline one command at a time. A node can then take the library for phpredis,
-# and reports CROSSGROUP as each command's result, which the scenario does not expect.
-DISTORTED_BY_THE_RELAY = ('a_commit_on_an_untagged_topic_says_how_to_name_it',)
 
 
 def pass_a_lock_on(stage: Stage) -> None:
@@ -138,4 +135,4 @@ def test_the_libraries_of_the_last_release_pass_their_scenarios() -> None:
         run('ninja', '-C', 'build', 'tests/client/scenario_driver')
         shutil.copy(BINARY, f'{source}/build/synaxis')
         print(run(sys.executable, 'tests/process/run.py', '--binary', 'build/synaxis', '--slow', str(SLOW), '--jobs', '2',
-                  '--tier', 'full', '--filter', f'^test_library_scenarios(?!.*({"|".join(INTENDED_BREAKS + DISTORTED_BY_THE_RELAY)})$)'))
+                  '--tier', 'full', '--filter', f'^test_library_scenarios(?!.*({"|".join(INTENDED_BREAKS)})$)'))
