@@ -201,7 +201,9 @@ const cases = {
     ];
     const sent = kinds.map((calls) => Object.keys(calls).map(record));
     await Promise.all(times(200, (i) => kinds.flatMap(Object.values).map((call) => call(i))).flat());
-    const sockets = sent.map((lists) => new Set(lists.flat().map(({ socket }) => socket)));
+    // A fill that takes long renews its lease, on the connection for renewals.
+    const firstCalls = sent.map((lists) => lists.flat().filter(({ args }) => String(args[1]) !== 'RENEW'));
+    const sockets = firstCalls.map((calls) => new Set(calls.map(({ socket }) => socket)));
     assert.deepEqual(sockets.map(({ size }) => size), kinds.map(() => 1));
     assert.equal(new Set(sockets.flatMap((each) => [...each])).size, kinds.length);
   },
