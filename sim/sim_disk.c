@@ -123,9 +123,10 @@ void sim_disk_drop(struct sim_node *n)
     }
     n->queue_count = n->in_flight = 0;
     n->syncing = n->job_runs = false;
-    while (n->jobs != NULL) {
-        struct disk_job *j = n->jobs;
-        n->jobs = j->next;
+    n->reads_in_a_row = 0;
+    while (n->jobs != NULL || n->reads != NULL) {
+        struct disk_job **list = n->reads != NULL ? &n->reads : &n->jobs, *j = *list;
+        *list = j->next;
         job_free(j);
     }
 }
@@ -292,10 +293,11 @@ static void job_begin(struct sim *s, struct sim_node *n, struct disk_job *j)
 
 static void job_next(struct sim *s, struct sim_node *n)
 {
-    struct disk_job *j = n->jobs;
+    bool read = store_job_picks_read(n->reads != NULL, n->jobs != NULL, &n->reads_in_a_row);
+    struct disk_job **list = read ? &n->reads : &n->jobs, *j = *list;
     n->job_runs = false;
     if (j != NULL) {
-        n->jobs = j->next;
+        *list = j->next;
         job_begin(s, n, j);
     }
 }
@@ -311,7 +313,7 @@ static void job_add(struct sim *s, struct sim_node *n, struct effect *e)
         job_begin(s, n, j);
         return;
     }
-    struct disk_job **at = &n->jobs;
+    struct disk_job **at = j->job.kind == JOB_BACKLOG_READ ? &n->reads : &n->jobs;
     while (*at != NULL) {
         at = &(*at)->next;
     }

@@ -146,6 +146,8 @@ struct sim_node {
     uint64_t sync_began_us;
     uint64_t disk_hangs_until_us; /* No flush that begins before this time ends before it. */
     struct disk_job *jobs; /* that wait for the one that runs */
+    struct disk_job *reads; /* Waiting reads of backlog files have their own list (store_job_picks_read). */
+    uint32_t reads_in_a_row;
     bool job_runs;
     struct durable_group durable[SIM_GROUPS_MAX]; /* what is on the disk for certain */
     struct durable_group tail[SIM_GROUPS_MAX];    /* with what is still on its way there */

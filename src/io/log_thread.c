@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { RETRY_MS = 500, LOOK_MS = 1000, PREPARE_MS = 1000, READS_IN_A_ROW = 16, QUICK_US = 1000, STALL_US = 20 * 1000, LONG_STALL_US = 100 * 1000, DISTRUST_MS = 1000, LONG_DISTRUST_MS = 600 * 1000 };
+enum { RETRY_MS = 500, LOOK_MS = 1000, PREPARE_MS = 1000, QUICK_US = 1000, STALL_US = 20 * 1000, LONG_STALL_US = 100 * 1000, DISTRUST_MS = 1000, LONG_DISTRUST_MS = 600 * 1000 };
 
 struct outbox { /* for the loop's thread */
     bool done;
@@ -297,9 +297,9 @@ static void prepare(struct log_thread *t)
 /* Takes a read if there is one, since a consumer waits for it; but reads that never end do not keep the log from being cut. */
 static struct log_job *next_job(struct log_thread *t)
 {
-    bool read = t->reads != NULL && (t->jobs == NULL || t->reads == t->awaited || t->reads_in_a_row < READS_IN_A_ROW);
+    bool is_awaited = t->reads != NULL && t->reads == t->awaited;
+    bool read = is_awaited || store_job_picks_read(t->reads != NULL, t->jobs != NULL, &t->reads_in_a_row);
     struct log_job *j = read ? t->reads : t->jobs;
-    t->reads_in_a_row = read && t->jobs != NULL ? t->reads_in_a_row + 1 : 0;
     if (read) {
         t->reads = j->next;
         t->reads_end = t->reads == NULL ? &t->reads : t->reads_end;

@@ -6,6 +6,8 @@
 
 #include <stdlib.h>
 
+enum { READS_IN_A_ROW = 16 };
+
 /* Runs a job whose data is an array of u64: for JOB_TRIM, the index up to which each group's log may be dropped,
  * for JOB_HOLD, the snapshots to hold, and for JOB_BACKLOG_KEEP, the numbers of the files to keep. */
 static enum store_status run_u64_list_job(struct store *s, const struct store_job *j)
@@ -70,4 +72,11 @@ void store_job_run(struct store *s, struct store_job *j)
 {
     j->status = run(s, j);
     j->stored_bytes = j->kind == JOB_SNAPSHOT_WRITE ? s->table->snapshot_bytes(s, j->group) : 0;
+}
+
+bool store_job_picks_read(bool has_read, bool has_other, uint32_t *reads_in_a_row)
+{
+    bool read = has_read && (!has_other || *reads_in_a_row < READS_IN_A_ROW);
+    *reads_in_a_row = read && has_other ? *reads_in_a_row + 1 : 0;
+    return read;
 }

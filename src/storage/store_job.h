@@ -50,4 +50,8 @@ struct store_job {
 /* Runs the job synchronously, and stores its result in j->status and the output fields. */
 void store_job_run(struct store *s, struct store_job *j);
 
+/* Returns true if the oldest waiting JOB_BACKLOG_READ runs next, and false if the oldest of the other jobs does. Reads
+ * go first because consumers wait for them. *reads_in_a_row starts at 0, and keeps them from starving the others. */
+bool store_job_picks_read(bool has_read, bool has_other, uint32_t *reads_in_a_row);
+
 #endif
