@@ -163,6 +163,7 @@ static void handle_hello(struct call *c)
         return;
     }
     c->conn->proto = proto;
+    c->conn->said_hello = true;
     c->conn->safe_multi |= wants_safe_multi;
     (wants_routes ? hello_routes_reply : hello_reply)(c);
 }

@@ -42,6 +42,11 @@ def test_a_failed_exec_is_an_error_for_each_command_only_for_phpredis():
         assert [result.word for result in reply] == ['CROSSGROUP'] * 20
         client.send(b''.join(commands))
         assert [client.read() for _ in commands][-1].word == 'CROSSGROUP'
+        client.cmd('HELLO', 2)  # The libraries of Synaxis 0.10.0 send this, and write EXEC in capitals.
+        for command in commands:
+            client.send(command)
+            reply = client.read()
+        assert reply.word == 'CROSSGROUP'
 
 
 @traits(tier='extended')
