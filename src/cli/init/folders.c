@@ -199,11 +199,28 @@ static bool write_folder(const struct init *in, const struct machine *m)
     return ok && write_template(in, m, f.dir, "install", TEMPLATE(install_sh), 0700);
 }
 
-static bool write_prometheus_file(const struct init *in, const char *dir)
+/* The generated part of the existing prometheus.yml may list the machines of the previous run, or of this one. */
+static bool read_own_prometheus_part(const struct init *in, struct buf *own)
 {
+    struct buf generated = {0};
+    struct init previous = *in;
+    previous.machines = in->before;
+    render(in, in->machines.v, TEMPLATE(prometheus_yml), &generated);
+    if (in->before.n > 0) {
+        render(&previous, in->before.v, TEMPLATE(prometheus_yml), &generated);
+    }
+    bool ok = prometheus_file_read_own_part(in, buf_slice(&generated), own);
+    buf_fini(&generated);
+    return ok;
+}
+
+bool init_write_prometheus_file(const struct init *in)
+{
+    char dir[KEY_PATH_BYTES];
     struct buf text = {0};
+    key_path(in->dir, "prometheus", "", dir);
     render(in, in->machines.v, TEMPLATE(prometheus_yml), &text);
-    bool ok = prometheus_file_read_own_part(in, TEMPLATE(prometheus_yml), &text) &&
+    bool ok = key_directory_create(in->cli, dir) == CLI_OK && read_own_prometheus_part(in, &text) &&
               init_write(in, dir, "prometheus.yml", buf_slice(&text), 0644);
     buf_fini(&text);
     return ok;
@@ -217,8 +234,7 @@ bool init_write_folders(const struct init *in)
         ok = write_folder(in, &in->machines.v[i]);
     }
     key_path(in->dir, "prometheus", "", dir);
-    return ok && init_write(in, in->dir, "push", TEMPLATE(push_sh), 0700) &&
-           key_directory_create(in->cli, dir) == CLI_OK && write_prometheus_file(in, dir) &&
+    return ok && init_write(in, in->dir, "push", TEMPLATE(push_sh), 0700) && init_write_prometheus_file(in) &&
            init_write(in, dir, "synaxis.yml", TEMPLATE(synaxis_yml), 0644) &&
            init_write(in, dir, METRICS_PASSWORD_FILE, buf_slice(&in->metrics_password), 0600) &&
            init_write(in, dir, "ca.crt", buf_slice(&in->ca.cert), 0644);
@@ -315,7 +331,7 @@ bool init_check_folders(const struct init *in)
         }
     }
     struct buf own = {0};
-    bool ok = prometheus_file_read_own_part(in, TEMPLATE(prometheus_yml), &own);
+    bool ok = read_own_prometheus_part(in, &own);
     buf_fini(&own);
     return ok;
 }

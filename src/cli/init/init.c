@@ -150,10 +150,10 @@ static bool apply_options(struct init *in, struct buf *why)
 }
 
 /* Deletes the folders of the machines that are gone, or whose certificate or secrets no longer fit them. */
-static bool remove_outdated_folders(const struct init *in, const struct machines *before)
+static bool remove_outdated_folders(const struct init *in)
 {
-    for (size_t i = 0; i < before->n; i++) {
-        const struct machine *old = &before->v[i], *now = machines_find(&in->machines, slice_str(old->name));
+    for (size_t i = 0; i < in->before.n; i++) {
+        const struct machine *old = &in->before.v[i], *now = machines_find(&in->machines, slice_str(old->name));
         bool stays = now != NULL && strcmp(now->host, old->host) == 0 &&
                      (now->role == MACHINE_GATEWAY) == (old->role == MACHINE_GATEWAY);
         if (!stays && !init_remove_folder(in, old)) {
@@ -163,7 +163,7 @@ static bool remove_outdated_folders(const struct init *in, const struct machines
     return true;
 }
 
-static bool write_all(struct init *in, const struct machines *before, int dir_fd)
+static bool write_all(struct init *in, int dir_fd)
 {
     struct buf list = {0};
     for (size_t i = 0; i < in->machines.n; i++) {
@@ -173,12 +173,14 @@ static bool write_all(struct init *in, const struct machines *before, int dir_fd
         buf_append(&in->common, init_nodes_conf, init_nodes_conf_bytes);
     }
     machines_resolve(&in->machines);
+    /* Prometheus' targets change before the list of machines does. Otherwise, the run after an interruption would take
+     * the old targets for an operator's edit. */
     bool ok = ensure_ca(in, dir_fd) && ensure_secret(in, PASSWORD_FILE, &in->password) &&
               ensure_secret(in, GATEWAY_SECRET_FILE, &in->gateway_secret) &&
               ensure_secret(in, METRICS_PASSWORD_FILE, &in->metrics_password) &&
-              init_write(in, in->dir, COMMON_FILE, buf_slice(&in->common), 0600) &&
-              remove_outdated_folders(in, before) && init_write(in, in->dir, MACHINES_FILE, buf_slice(&list), 0644) &&
-              init_write_folders(in);
+              init_write(in, in->dir, COMMON_FILE, buf_slice(&in->common), 0600) && remove_outdated_folders(in) &&
+              (in->before.n == 0 || init_write_prometheus_file(in)) &&
+              init_write(in, in->dir, MACHINES_FILE, buf_slice(&list), 0644) && init_write_folders(in);
     buf_fini(&list);
     return ok;
 }
@@ -213,7 +215,6 @@ static const char *foreign_file(int dir_fd)
 
 static int run_locked(struct init *in, int dir_fd)
 {
-    struct machines before = {0};
     struct buf why = {0};
     char path[KEY_PATH_BYTES];
     key_path(in->dir, MACHINES_FILE, "", path);
@@ -225,16 +226,15 @@ static int run_locked(struct init *in, int dir_fd)
     } else if (!exists && foreign_file(dir_fd) != NULL) {
         fprintf(in->cli->err, "synaxis: init: %s already has %s, which it would replace: give --out a new directory\n",
                 in->dir, foreign_file(dir_fd));
-    } else if (exists && !(machines_read(&before, path, &why) && machines_read(&in->machines, path, &why))) {
+    } else if (exists && !(machines_read(&in->before, path, &why) && machines_read(&in->machines, path, &why))) {
         fprintf(in->cli->err, "synaxis: init: %s: %.*s\n", path, (int)why.len, (const char *)why.ptr);
     } else if (!apply_options(in, &why)) {
         fprintf(in->cli->err, "synaxis: init: %.*s\n", (int)why.len, (const char *)why.ptr);
         code = CLI_USAGE;
-    } else if (load_files(in, exists) && init_check_folders(in) && write_all(in, &before, dir_fd)) {
+    } else if (load_files(in, exists) && init_check_folders(in) && write_all(in, dir_fd)) {
         report(in);
         code = CLI_OK;
     }
-    machines_fini(&before);
     buf_fini(&why);
     return code;
 }
@@ -261,6 +261,7 @@ int cmd_init(struct cli *c)
         close(dir_fd);
     }
     machines_fini(&in.machines);
+    machines_fini(&in.before);
     tls_pem_pair_wipe(&in.ca);
     buf_fini(&in.password);
     buf_fini(&in.gateway_secret);

@@ -14,6 +14,7 @@ struct init {
     const struct cli *cli;
     const char *dir;
     struct machines machines;
+    struct machines before; /* These are the machines that were listed when the run began. */
     struct tls_pem_pair ca; /* The key is empty if it is kept elsewhere. */
     struct buf password, gateway_secret, metrics_password, common;
 };
@@ -23,6 +24,8 @@ bool init_write(const struct init *in, const char *dir, const char *name, slice_
 /* Checks the settings that the nodes and standbys would get, that nodes would accept every certificate, and
  * that no edit of prometheus.yml would be lost. */
 bool init_check_folders(const struct init *in);
+/* Writes prometheus/prometheus.yml, and keeps the operator's part of it. */
+bool init_write_prometheus_file(const struct init *in);
 /* Creates or updates the folders of all machines and of Prometheus. It issues the missing certificates, or with --renew
  * all of them. */
 bool init_write_folders(const struct init *in);

@@ -21,14 +21,10 @@ static slice_t take_line(slice_t *text)
     return line;
 }
 
-/* Returns true if the template has this line. A line with a placeholder is compared only up to there. */
-static bool is_generated(slice_t line, slice_t template)
+static bool has_line(slice_t text, slice_t line)
 {
-    while (template.len > 0) {
-        slice_t wanted = take_line(&template);
-        const uint8_t *placeholder = memmem(wanted.ptr, wanted.len, "{{", 2);
-        size_t fixed = placeholder != NULL ? (size_t)(placeholder - wanted.ptr) : wanted.len;
-        if ((placeholder != NULL ? line.len >= fixed : line.len == fixed) && memcmp(line.ptr, wanted.ptr, fixed) == 0) {
+    while (text.len > 0) {
+        if (slice_eq(take_line(&text), line)) {
             return true;
         }
     }
@@ -36,21 +32,21 @@ static bool is_generated(slice_t line, slice_t template)
 }
 
 /* Removes the generated part from `text`. Returns the number of its first edited line, or 0. */
-static uint32_t skip_generated_part(slice_t *text, slice_t template)
+static uint32_t skip_generated_part(slice_t *text, slice_t generated)
 {
     for (uint32_t number = 1; text->len > 0; number++) {
         slice_t line = take_line(text);
         if (slice_eq(line, SLICE_LIT(END_LINE))) {
             break;
         }
-        if (line.len > 0 && line.ptr[0] != '#' && !is_generated(line, template)) {
+        if (line.len > 0 && line.ptr[0] != '#' && !has_line(generated, line)) {
             return number;
         }
     }
     return 0;
 }
 
-bool prometheus_file_read_own_part(const struct init *in, slice_t template, struct buf *own)
+bool prometheus_file_read_own_part(const struct init *in, slice_t generated, struct buf *own)
 {
     char path[KEY_PATH_BYTES];
     struct buf file = {0};
@@ -58,7 +54,7 @@ bool prometheus_file_read_own_part(const struct init *in, slice_t template, stru
     bool is_read =
         key_file_read(path, &file) || errno == ENOENT || keygen_report_error(in->cli, path, strerror(errno)) == CLI_OK;
     slice_t rest = is_read ? buf_slice(&file) : SLICE_NONE;
-    uint32_t edited = skip_generated_part(&rest, template);
+    uint32_t edited = skip_generated_part(&rest, generated);
     if (edited != 0) {
         fprintf(in->cli->err,
                 "synaxis: init: nothing was changed, because line %u of %s was edited by hand, and would be lost. "

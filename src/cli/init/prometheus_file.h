@@ -6,7 +6,7 @@
 #include "cli/init/init.h"
 
 /* Appends the operator's part of the existing file to `own`. Returns false, and prints why, if the file is unreadable
- * or if the part to be replaced has a line that `template` cannot have produced. */
-bool prometheus_file_read_own_part(const struct init *in, slice_t template, struct buf *own);
+ * or if the part to be replaced has a line that `generated` lacks. */
+bool prometheus_file_read_own_part(const struct init *in, slice_t generated, struct buf *own);
 
 #endif

@@ -74,8 +74,22 @@ def test_what_an_operator_adds_to_prometheus_is_never_lost() -> None:
             assert path.read_text().endswith('\n# END synaxis init\n' + own) and path.read_text().count('alerting:') == 1
             assert 'basic_auth' in path.read_text() and 'rules found' in s.run(tool, 'check', 'config', path).stdout
         assert '["s1:8001"]' in path.read_text()
-        path.write_text(path.read_text().replace('scrape_interval: 15s', 'scrape_interval: 15s0'))
-        assert 'line 3 of' in s.init(code=1).stderr
+        generated = path.read_text()
+        for line, text, edited in (3, 'scrape_interval: 15s', 'scrape_interval: 15s0'), (12, '"n3:8000"', '"n3:8000","app1:8000"'):
+            path.write_text(generated.replace(text, edited))
+            assert f'line {line} of' in s.init(code=1).stderr
+
+
+def test_an_interrupted_removal_is_not_taken_for_an_edit_of_prometheus() -> None:
+    for name in 'prometheus/prometheus.yml', 'machines', 'push':
+        with site() as s:
+            s.init('--nodes', 'n1,n2,n3')
+            (s.dir / 'push').unlink()
+            (s.dir / f'{name}.new').mkdir()
+            s.init('--remove', 'n3', code=1)
+            (s.dir / f'{name}.new').rmdir()
+            s.init('--remove', 'n3')
+            assert '["n1:8000","n2:8000"]' in (s.dir / 'prometheus/prometheus.yml').read_text(), name
 
 
 def test_later_runs_keep_the_secrets() -> None:
