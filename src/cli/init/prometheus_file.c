@@ -59,7 +59,8 @@ bool prometheus_file_read_own_part(const struct init *in, slice_t generated, str
         fprintf(in->cli->err,
                 "synaxis: init: nothing was changed, because line %u of %s was edited by hand, and would be lost. "
                 "Put further jobs, and then new sections, at the end of the file, after a line \"" END_LINE
-                "\". For other changes, run Prometheus from a copy of the folder, and delete this file.\n",
+                "\". For other changes, run Prometheus from a copy of the folder, and delete this file. "
+                "If a run was interrupted, repeat it with the same options.\n",
                 edited, path);
     } else {
         buf_append_slice(own, rest);
