@@ -163,7 +163,7 @@ static void handle_hello(struct call *c)
         return;
     }
     c->conn->proto = proto;
-    c->conn->said_hello = true;
+    c->conn->chose_proto |= c->argc > 1;
     c->conn->safe_multi |= wants_safe_multi;
     (wants_routes ? hello_routes_reply : hello_reply)(c);
 }

@@ -263,7 +263,7 @@ struct conn {
     bool selected;           /* a database other than 0 has been selected at some time */
     bool multi;              /* the client has sent MULTI, and no EXEC or DISCARD yet */
     bool multi_refused;      /* a command was refused since MULTI, so EXEC will abort (multi.c) */
-    bool said_hello;         /* the client has sent HELLO */
+    bool chose_proto;        /* the client has sent HELLO with a protocol version */
     bool safe_multi;         /* the client has sent HELLO with SAFEMULTI (multi.h) */
     /* The connection's subscriptions (doors/subscriptions/subscriptions.c), or NULL. They are counted by kind, and
      * those that match a channel of Redis Sentinel are counted once more. */

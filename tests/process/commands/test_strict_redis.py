@@ -36,6 +36,7 @@ def test_a_failed_exec_is_an_error_for_each_command_only_for_phpredis():
     with Cluster(1, env={'KEYSPACE': 'sharded', 'GROUPS': '4'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         commands = [b'MULTI\r\n', *(b'SET %d v\r\n' % i for i in range(20)), b'EXEC\r\n']
+        client.cmd('HELLO')  # phpredis sends this for serverVersion().
         for command in commands:
             client.send(command)
             reply = client.read()

@@ -26,7 +26,7 @@ static bool has_only_eval(const struct multi_state *m)
  * the scripts of Laravel's Queue::bulk(). */
 static bool is_exec_of_phpredis(const struct call *c, const struct multi_state *m)
 {
-    return slice_eq(c->argv[0], SLICE_LIT("EXEC")) && !c->conn->said_hello && c->conn->lib_name.len == 0 &&
+    return slice_eq(c->argv[0], SLICE_LIT("EXEC")) && !c->conn->chose_proto && c->conn->lib_name.len == 0 &&
            (!m->pipelined || has_only_eval(m));
 }
 
