@@ -314,7 +314,7 @@ static bool records_job(struct four *f, int number)
     ask(f, "ZADD index 1 %d", number);
     assert_begins(ask(f, "*4\r\n$4\r\nHSET\r\n$7\r\nunacked\r\n$3\r\n%03d\r\n$30000\r\n%030000d", number, 0),
                   "+QUEUED");
-    const char *reply = ask(f, "EXEC");
+    const char *reply = ask(f, "exec"); /* In capitals, the node would take this client for phpredis. */
     assert_begins(reply, reply[0] == '*' ? "*2\r\n:1\r\n:1" : "-FULL ");
     return reply[0] == '*';
 }
