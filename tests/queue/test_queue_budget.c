@@ -37,9 +37,9 @@ static void set_level(uint8_t level)
 }
 
 /* Validates a transaction that publishes a message and settles the same delivery, each `times` times. */
-static bool admits(enum settle_kind kind, struct receipt receipt, uint32_t times, uint64_t delay_ms)
+static bool validate(enum settle_kind kind, struct receipt receipt, uint32_t times, uint64_t delay_ms, struct buf *why)
 {
-    struct buf all = {0}, why = {0};
+    struct buf all = {0};
     for (uint32_t i = 0; i < times; i++) {
         world_begin(&w, QUEUE_OP_PUBLISH);
         queue_put_publish(&w.op, 1);
@@ -52,9 +52,16 @@ static bool admits(enum settle_kind kind, struct receipt receipt, uint32_t times
         queue_put_settle_item(&w.op, &(struct settle_item){.kind = kind, .receipt = receipt});
         queue_txn_add(&all, buf_slice(&w.op));
     }
-    bool is_valid = queue_sm_validate(w.sm, buf_slice(&all), &why);
-    assert_true(is_valid || memcmp(why.ptr, "-OOM", 4) == 0 || memcmp(why.ptr, "-FULL", 5) == 0);
+    bool is_valid = queue_sm_validate(w.sm, buf_slice(&all), why);
     buf_fini(&all);
+    return is_valid;
+}
+
+static bool admits(enum settle_kind kind, struct receipt receipt, uint32_t times, uint64_t delay_ms)
+{
+    struct buf why = {0};
+    bool is_valid = validate(kind, receipt, times, delay_ms, &why);
+    assert_true(is_valid || memcmp(why.ptr, "-OOM", 4) == 0 || memcmp(why.ptr, "-FULL", 5) == 0);
     buf_fini(&why);
     return is_valid;
 }
@@ -94,6 +101,27 @@ static void test_only_the_last_level_of_the_disk_stops_draining(void **state)
             assert_int_equal(admits(SETTLE_ACK, receipt, 1, 0), level < last);
             assert_false(admits(SETTLE_NACK, receipt, 1, 0));
         }
+    }
+}
+
+static void test_a_full_database_reports_a_stale_receipt(void **state)
+{
+    (void)state;
+    world_open(&w, 1, &(struct topic_config){.partitions = 1}, 1);
+    world_pub(&w, 0, "job");
+    assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+    struct receipt receipt = w.got[0].receipt;
+    world_ack(&w, "g", receipt);
+    const struct tenant_levels full[] = {{.disk = {LEVEL_FULL}}, {.queues = {LEVEL_FULL}}};
+    for (size_t i = 0; i < sizeof full / sizeof *full; i++) {
+        struct buf why = {0};
+        queue_sm_set_levels(w.sm, &full[i], &w.out);
+        queue_sm_set_version(w.sm, FEATURE_LATE_ACKS - 1);
+        assert_false(admits(SETTLE_ACK, receipt, 1, 5));
+        queue_sm_set_version(w.sm, FEATURE_LATE_ACKS);
+        assert_false(validate(SETTLE_ACK, receipt, 1, 5, &why));
+        assert_memory_equal(why.ptr, "-STALERECEIPT ", 14);
+        buf_fini(&why);
     }
 }
 
@@ -195,6 +223,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_draining_is_bounded, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_only_the_last_level_of_the_disk_stops_draining, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_full_database_reports_a_stale_receipt, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_failed_messages_stop_deliveries_only_in_an_exhausted_database, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_an_exhausted_database_gets_a_bounded_number_of_consumers, set_up,
