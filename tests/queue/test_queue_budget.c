@@ -3,6 +3,7 @@
 #include "nodes/queue_node/machine/topics_budget.h"
 #include "queue_world.h"
 #include "topic_world.h"
+#include "utils/bounds.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -125,6 +126,30 @@ static void test_a_full_database_reports_a_stale_receipt(void **state)
     }
 }
 
+static void test_a_partition_full_of_delayed_messages_reports_a_stale_receipt(void **state)
+{
+    (void)state;
+    static struct bounds bounds;
+    bounds = BOUNDS_DEFAULT;
+    queue_sm_free(w.sm);
+    w.sm = queue_sm_new(
+        &(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000, .bounds = &bounds});
+    queue_sm_set_version(w.sm, FEATURE_LATE_ACKS);
+    world_open(&w, 1, &(struct topic_config){.partitions = 1}, 1);
+    world_pub(&w, 0, "job");
+    assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+    struct receipt receipt = w.got[0].receipt;
+    bounds.max[BOUND_DELAYED] = 0;
+    struct buf why = {0};
+    assert_false(validate(SETTLE_ACK, receipt, 1, 5, &why));
+    assert_memory_equal(why.ptr, "-BUSY ", 6);
+    world_ack(&w, "g", receipt);
+    buf_clear(&why);
+    assert_false(validate(SETTLE_ACK, receipt, 1, 5, &why));
+    assert_memory_equal(why.ptr, "-STALERECEIPT ", 14);
+    buf_fini(&why);
+}
+
 static void test_failed_messages_stop_deliveries_only_in_an_exhausted_database(void **state)
 {
     (void)state;
@@ -224,6 +249,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_draining_is_bounded, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_only_the_last_level_of_the_disk_stops_draining, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_full_database_reports_a_stale_receipt, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_partition_full_of_delayed_messages_reports_a_stale_receipt, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_failed_messages_stop_deliveries_only_in_an_exhausted_database, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_an_exhausted_database_gets_a_bounded_number_of_consumers, set_up,

@@ -184,7 +184,6 @@ struct draining {
     bool is_known[2];
     uint32_t databases[2];
     struct row_table batches; /* as batches_admit() plans them */
-    bool lacks_room;          /* A message was refused because its database is full. */
 };
 
 static bool drains(const struct queue_sm *sm, struct draining *d, const struct topic *t, bool must_shrink)
@@ -231,7 +230,6 @@ static bool validate_publish(const struct queue_sm *sm, struct reader r, struct 
         const struct partition *p = topic_part(t, it.partition);
         if (budget_refuses_message(sm, p, &it) && !budget_exempts_message(sm, p, &it) &&
             !drains(sm, d, t, part_level(sm, p) == LEVEL_EXHAUSTED)) {
-            d->lacks_room = true;
             buf_append_str(why, QUEUE_NO_MEMORY);
             budget_name_database(why, sm->cluster_version, topic_name(t));
             return false;
@@ -239,7 +237,6 @@ static bool validate_publish(const struct queue_sm *sm, struct reader r, struct 
         enum tenant_level disk_level = sm->levels.disk[t->database];
         if (disk_level == last_disk_level(sm->cluster_version) ||
             (disk_level != LEVEL_AMPLE && !budget_exempts_message(sm, p, &it) && !drains(sm, d, t, false))) {
-            d->lacks_room = true;
             budget_put_disk_refusal(why, t->database, disk_level);
             return false;
         }
@@ -288,8 +285,8 @@ static bool validate_settle(const struct queue_sm *sm, struct reader r, struct b
     return reader_done(&items);
 }
 
-/* Replaces the error that begins at `at` if a step cannot settle its deliveries. A transaction with a stale receipt
- * drains nothing, so a full database refuses its messages. Its sender must not then wait for room, which cannot help.
+/* Replaces the error that begins at `at` if a step cannot settle its deliveries. The messages of a repeated commit
+ * may be refused because of what its first attempt stored. Its sender must not then wait for room, which cannot help.
  */
 static void prefer_settle_error(const struct queue_sm *sm, slice_t all, struct buf *why, size_t at)
 {
@@ -321,7 +318,7 @@ bool queue_sm_validate(const struct queue_sm *sm, slice_t all, struct buf *why)
                                                  : validate_settle(sm, s.body, why));
     }
     rows_clear(&d.batches);
-    if (d.lacks_room && sm->cluster_version >= FEATURE_LATE_ACKS) {
+    if (!valid && sm->cluster_version >= FEATURE_LATE_ACKS) {
         prefer_settle_error(sm, all, why, at);
     }
     if (!valid && why->len == 0) {
