@@ -102,7 +102,7 @@ def timed_backups(lab):
     first.wait('the end of the last backup', '[ "$(systemctl show -P ActiveState synaxis-backup)" = inactive ]')
     assert len(first.run(f'ls {BACKUPS}').split()) == 2
     for machine in nodes(lab):
-        machine.wait('the metric', 'curl -s -u default:$(cat /etc/synaxis/password) --cacert /etc/synaxis/tls/ca.crt '
+        machine.wait('the metric', 'curl -s -u metrics:$(cat /etc/synaxis/metrics-password) --cacert /etc/synaxis/tls/ca.crt '
                                    'https://localhost:8000/metrics | grep ^synaxis_backup_last_success')
     vault = lab.start('vault')
     know_each_other([vault, first])
