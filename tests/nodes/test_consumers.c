@@ -64,6 +64,15 @@ static uint64_t entries_of(struct one_node *o, const char *command)
     return log_entries(o) - before;
 }
 
+/* One entry adds the member, and one recreates the position in case XGROUP DESTROY has deleted it. */
+static void a_further_member_of_a_topic_with_one_partition_joins_in_two_entries(void **state)
+{
+    struct one_node *o = *state;
+    one_ask(o, ADMIN, "QUEUE.CREATE q PARTITIONS 1");
+    one_ask(o, ADMIN, "QUEUE.JOIN q GROUP g CONSUMER first SHARED");
+    assert_int_equal(entries_of(o, "QUEUE.JOIN q GROUP g CONSUMER second SHARED"), 2);
+}
+
 static void an_xadd_wakes_the_worker_that_has_waited_longest(void **state)
 {
     struct one_node *o = *state;
@@ -211,6 +220,8 @@ static void waiting_in_a_poll_does_not_count(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_further_member_of_a_topic_with_one_partition_joins_in_two_entries,
+                                        begin, end),
         cmocka_unit_test_setup_teardown(an_xadd_wakes_the_worker_that_has_waited_longest, begin, end),
         cmocka_unit_test_setup_teardown(a_publish_wakes_one_connection_of_a_consumer, begin, end),
         cmocka_unit_test_setup_teardown(every_consumer_group_gets_the_message, begin, end),

@@ -199,6 +199,7 @@ struct subscription {
     bool is_missing;    /* A claim has found no position, whatever the directory says. */
     bool is_confirmed;  /* Every Raft group has confirmed the latest attempt. */
     bool is_early;      /* A Raft group has refused the latest attempt, but will accept a later one. */
+    bool is_repair;     /* The directory already has the subscription, so an attempt only undoes an XGROUP DESTROY. */
     uint64_t as_of;     /* The latest attempt's queue_group.as_of. */
     uint64_t began_ms;  /* When commands began to wait; 0 if none does. */
     uint32_t n_pending; /* The number of unanswered requests. */

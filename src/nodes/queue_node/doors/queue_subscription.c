@@ -30,7 +30,10 @@ static void end_attempt(struct node *n, struct local_member *m)
     s->is_confirmed = error.len == 0 && !s->is_early;
     s->is_missing &= !s->is_confirmed;
     uint64_t waited_ms = busy_waited_ms(n, s->began_ms);
-    if (s->is_confirmed) {
+    if (s->is_confirmed && s->is_repair && !m->joining && !m->force_join) {
+        admit(s);
+        consumes_joined(n, m, SLICE_NONE);
+    } else if (s->is_confirmed) {
         if (!list_empty(&m->consumes)) {
             offers_of(n, m); /* The Raft groups are surveyed while the directory records the subscription. */
         }
@@ -119,6 +122,7 @@ void subscription_update(struct node *n, struct local_member *m, enum subscripti
     struct subscription *s = &m->subscription;
     /* XGROUP DESTROY accepts a topic with one partition, and the directory does not learn of it. */
     s->is_missing |= !s->admits && !s->is_confirmed && m->topic->config.partitions == 1;
+    s->is_repair = state == SUBSCRIPTION_COMPLETE && m->topic->config.partitions == 1;
     if ((state == SUBSCRIPTION_COMPLETE && !s->is_missing) || MUTANT("Q15")) {
         admit(s);
         return;
