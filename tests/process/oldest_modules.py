@@ -50,10 +50,8 @@ TESTS = [
         test_cache_coherence.test_cache_states_of_a_line_written_back
         test_cache_coherence.test_cache_invalidate
         test_cache_coherence.test_cache_invalidate_loses_nothing_dirty
-        test_cache_coherence.test_cache_back_a_command_whose_key_is_not_given_up_says_so
         test_cache_drivers.test_cache_by_redis_cli
         test_cache_faults.test_cache_what_was_acknowledged_survives_kill_9_of_all
-        test_cache_faults.test_cache_a_paused_node_serves_nothing_stale
         test_cache_faults.test_cache_written_back_survives_its_owner_after_the_interval
         test_cache_faults.test_cache_a_clean_shutdown_flushes
         test_cache_faults.test_cache_a_shutdown_without_the_others_ends
@@ -65,7 +63,6 @@ TESTS = [
         test_cache_lease.test_lease_is_not_given_to_who_is_gone
         test_cache_lease.test_lease_that_is_asked_for_has_no_owner_beside_it
         test_cache_lease.test_lease_survives_a_restart_of_all_nodes
-        test_crash.test_a_sigterm_moves_the_leader_without_an_election_timeout
         test_crash.test_a_second_sigterm_ends_at_once
         test_crash.test_a_change_of_leader_never_shortens_a_ttl
         test_crash.test_a_minority_refuses_and_never_grants
@@ -87,11 +84,21 @@ TESTS = [
     (dict(tier='extended'), """
         test_bad_http.test_i25_slowloris_headers
         test_bad_http.test_i33_metrics_under_many_scrapes
+        test_bad_http.test_i26_slow_bodies
         test_bad_resp.test_connections_beyond_the_limit
         test_bad_resp.test_more_idle_clients_than_descriptors
+        test_bad_resp.test_i09_strangers_are_not_kept
+        test_cache_coherence.test_cache_back_a_command_whose_key_is_not_given_up_says_so
+        test_cache_faults.test_cache_a_paused_node_serves_nothing_stale
+        test_cache_scripts.test_every_known_script_is_recognised_by_its_digest
+        test_cache_scripts.test_redlock_scripts_do_what_they_say
+        test_cache_state.test_cache_state_has_lines_directory_and_memory
+        test_cache_track.test_what_takes_a_copy_tells_of_it
         test_cli.test_a_cluster_without_majority_is_named
         test_cli.test_a_short_bench_prints_json
+        test_cli.test_lock_run_renews_beyond_the_ttl
         test_crash.test_kill_9_of_the_leader_under_load
+        test_crash.test_a_sigterm_moves_the_leader_without_an_election_timeout
         test_http.test_metrics_are_accepted_by_promtool
         test_locks.test_the_limits_on_a_session_ttl_and_on_the_wait_graph
         test_queue.test_a_dead_consumers_messages_come_to_the_others_and_its_receipts_are_stale

@@ -2,10 +2,10 @@
 """Installs and builds what the selected tests need, and runs them. The last line is 'N passed, N failed'; a failure gives exit code 1.
 
   ./test --quick         fast unit tests and a few simulator seeds: under a minute after an edit
-  ./test                 every feature and every layer: under 8 minutes after ./run
+  ./test                 every feature and every layer: under 5 minutes after ./run
   ./test --lint          the structure check and the linters, which analyse the C files changed since the last release: under 5 minutes
   ./test --browser       the web console in Chromium: under 2 minutes
-  ./test --extended      slower tests, more seeds and drivers, and the upgrade from the last release: under 15 minutes
+  ./test --extended      slower tests, more seeds and drivers, and the upgrade from the last release: under 20 minutes
   ./test --sanitized     parsers, storage and a few seeds under AddressSanitizer and UndefinedBehaviorSanitizer: under 10 minutes
   ./test --full          all of these, the remaining tests and seeds, older releases, containers and the package: about four hours
   ./test --long [PART]   one of the parts below, each under an hour; a prefix such as 'seeds' selects several, and no PART all

@@ -93,7 +93,8 @@ SEED_PARTS, ADVERSARY_PARTS, ASAN_PARTS, TSAN_PARTS = 10, 4, 2, 6
 FUZZ_SECONDS, FUZZ_PARTS = 600, 8
 
 # Only --full runs the other slow unit tests, and sanitizes the other fast ones.
-SLOW_UNITS_IN_CI = (r'queue/|nodes/(doors|pauses|service_layout|successor|time|two_voters)|'
+SLOW_UNITS_IN_CI = (r'queue/|consensus/pbft_random|nodes/(doors|pauses|service_layout|successor|time|two_voters)|'
+                    r'nodes/(busy_leader|gateway_polls|locks_bft|stale_links|switch|transactions_bft|unlogged_writes|versions_bft)$|'
                     r'nodes/.*(pipeline|pop|queue|stream|block|consum|wait|publish)')
 SANITIZED_UNITS_IN_CI = (r'communication/|rdb/|storage/(?!store log_read)|nodes/.*(consum|block|stream|wait|publish)|'
                          r'fuzz/corpus_(binary|client|http|json|log|pbft|peer_frames|raft|rdb|resp|snapshot)')
@@ -158,7 +159,7 @@ QUICK: list[Step] = [
     *seeds('quick'),
 ]
 
-# This tier must end within 8 minutes on a bare machine with two cores, including its build but not its installations.
+# This tier must end within 5 minutes on a bare machine with two cores, including its build but not its installations.
 DEFAULT: list[Step] = [
     Unit('unit', in_slow_suite=False),
     *seeds('default'),

@@ -58,7 +58,7 @@ def outdate_log(nodes):
     wait_for('the snapshots', lambda: all(map(replaced, nodes)))
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_two_archives_outlast_their_archivers_and_a_leader():
     with started(3, sharded=True) as cluster, Archiver(cluster) as first, Archiver(cluster, name='second') as second:
         first.catch_up()
@@ -142,7 +142,7 @@ def test_a_gap_is_reported_and_followed_by_a_base():
         check_restores(archiver, within='the gap')
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_a_cluster_that_was_set_back_causes_a_gap_and_a_signal_a_base():
     with started(1) as cluster:
         [node], archiver = cluster.nodes, Archiver(cluster)

@@ -71,7 +71,7 @@ def test_one_wrong_clock_expires_nothing():
         assert speaker(cluster.nodes[0])('EXISTS', *keys) == len(keys)
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_one_fast_clock_does_not_shorten_an_absolute_expiry():
     needs_raft('the time is that of the primary')
     with Cluster(3, env={**ONE_GROUP, 'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
@@ -143,7 +143,7 @@ def next_token(cluster):
     return int(lock['token'])
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_tokens_stay_exact_in_lua_after_two_restores():
     needs_raft('there is no restore')
     script = "local t = tonumber(ARGV[1]) return {'' .. t, cjson.encode(t)}"

@@ -213,7 +213,7 @@ def test_a_standby_survives_a_crash_and_a_gap_and_is_promoted_after_a_disaster()
         assert int(speaker(node)('SESSION.CREATE')) > int(unarchived['token'])
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_a_switch_promotes_only_one_of_two_standbys():
     with source() as old, Archiver(old) as archive, Cluster(2, start=False) as new:
         with Standby(archive.path, new.nodes[0]) as first, Standby(archive.path, new.nodes[1]) as second:

@@ -74,7 +74,6 @@ def test_replicas_agree_after_an_upgrade_from_the_first_release():
         wait_compared(cluster.nodes)
 
 
-@traits(tier='default')
 def test_a_node_with_another_script_engine_is_refused():
     with Cluster(3, env=SETTINGS) as cluster:
         odd = cluster.nodes[2]

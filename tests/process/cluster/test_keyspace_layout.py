@@ -137,7 +137,7 @@ def test_a_joining_node_learns_the_layout():
             assert late.start().wait(30) == EXIT_USAGE and contradiction(other, layout) in late.log()
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_nodes_that_disagree_create_no_cluster():
     needs_raft('two nodes are too few')
     with Cluster(2, env={'REQUEST_TIMEOUT': '200ms'}, per_node={'n1': {'KEYSPACE': 'single'}, 'n2': {'KEYSPACE': 'sharded'}}, start=False) as cluster:

@@ -45,6 +45,7 @@ def test_nodes_move_with_their_data_where_hosts_have_names():
         assert again['token'] == held['token']
 
 
+@traits(tier='extended')
 def test_new_nodes_take_the_place_of_old_ones():
     """Replaces all machines one by one, then restarts them with outdated member lists, and replaces a lost disk."""
     needs_raft('members are fixed')

@@ -44,6 +44,7 @@ def woken(clocks):
         yield cluster, clients[0], key
 
 
+@traits(tier='extended')
 def test_a_node_that_slept_serves_no_old_value():
     needs_raft('no node keeps copies')
     with woken({'asleep_ms': 1}) as (cluster, client, key):

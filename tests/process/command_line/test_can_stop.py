@@ -12,6 +12,7 @@ from traits import traits
 TRAITS = traits(pbft=True)
 
 
+@traits(tier='extended')
 def test_a_node_may_stop_while_the_others_are_enough():
     with Cluster(3, env=CALM) as cluster:
         for node in cluster.all:

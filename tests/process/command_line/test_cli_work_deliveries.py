@@ -67,6 +67,7 @@ def test_a_full_database_is_reported_and_waited_out() -> None:
                 assert worker.child.wait(30 * SLOW) == 0 and worker.jobs('ran')
 
 
+@traits(tier='extended')
 def test_a_cut_off_worker_terminates_its_command() -> None:
     with Cluster(1) as cluster:
         fill(cluster, 'jobs', [LONG_JOB], 'VISIBILITY', int(2000 * SLOW))

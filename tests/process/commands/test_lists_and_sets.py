@@ -21,6 +21,7 @@ def started(count, env=None, **options):
         yield cluster, client
 
 
+@traits(tier='extended')
 def test_a_job_moves_between_lists_at_any_node():
     with started(3) as (cluster, first):
         second, third = (node.client() for node in cluster.nodes[1:3])

@@ -34,7 +34,7 @@ def read_tracked(client, *command):
     wait_for('a read that stays valid', lambda: client.cmd(*command) is not None and drain(client) == [])
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_the_reply_to_a_write_precedes_its_invalidation():
     with calm_cluster() as (cluster, other):
         for node in cluster.nodes:
@@ -47,7 +47,7 @@ def test_the_reply_to_a_write_precedes_its_invalidation():
                         assert client.pushes == [] and drain(client) == K, (node.name, options, write)
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_a_write_later_in_the_entry_of_a_read_is_invalidated():
     with calm_cluster() as (cluster, _), tracking(cluster.nodes[0]) as client:
         for command in ('MULTI',), ('GET', 'k'), ('SET', 'k', 'new'), ('EXEC',):

@@ -36,6 +36,7 @@ def make_secrets(volume, **variables):
     return secrets
 
 
+@traits(tier='extended')
 def test_secrets_are_generated_once_and_never_printed():
     with tempfile.TemporaryDirectory() as volume:
         first = make_secrets(volume)
@@ -44,6 +45,7 @@ def test_secrets_are_generated_once_and_never_printed():
         assert make_secrets(volume, SYNAXIS_REQUIREPASS='my $own') == make_secrets(volume) == {**first, 'password': 'my $own'}
 
 
+@traits(tier='extended')
 def test_the_server_accepts_the_settings_only_with_the_secrets():
     def check(env):
         return subprocess.run([BINARY, 'server', '--print-config'], env={'SYNAXIS_NODE_HOST': '0.0.0.0', **env},
@@ -95,6 +97,7 @@ def test_the_backup_service_takes_one_backup_a_day():
         assert len(backups_after_a_pass()) == 2
 
 
+@traits(tier='extended')
 def test_each_node_announces_its_published_ports():
     for name in NODES:
         service = documents()[0]['services'][name]
@@ -103,12 +106,14 @@ def test_each_node_announces_its_published_ports():
         assert f"{env['SYNAXIS_ANNOUNCE_SENTINEL_PORT']}:{env['SYNAXIS_SENTINEL_PORT']}" in published
 
 
+@traits(tier='extended')
 def test_it_shares_no_name_with_the_nine_nodes():
     three, *others = documents()
     for kind in ('services', 'volumes', 'networks'):
         assert not set(three[kind]) & {name for other in others for name in other.get(kind, {})}, kind
 
 
+@traits(tier='extended')
 def test_temporary_files_go_to_a_writable_volume():
     for document in documents()[:2]:
         nodes = [service for service in document['services'].values() if 'SYNAXIS_CLUSTER_NODES' in service.get('environment', {})]

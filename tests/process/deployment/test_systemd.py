@@ -10,10 +10,12 @@ import subprocess
 
 from harness import ROOT, SLOW, Cluster, Skip, acquire
 from support.deployment import Listener
+from traits import traits
 
 UNIT = os.path.join(ROOT, 'deploy', 'systemd', 'synaxis.service')
 
 
+@traits(tier='extended')
 def test_a_node_notifies_systemd_of_its_state():
     listener = Listener(f'@synaxis-test-{os.getpid()}')
     with Cluster(1, start=False, env=listener.env) as cluster:

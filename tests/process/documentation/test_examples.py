@@ -76,7 +76,7 @@ def test_celery_tasks_survive_the_loss_of_their_node():
             assert result == f'{hashlib.sha256(path.name.encode()).hexdigest()}  {path}\n', result
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_a_paused_cron_job_cannot_overwrite_a_later_report():
     job = python('redis', os.path.join(EXAMPLES, 'nightly_report.py'))
     lock_run = [BINARY, 'lock', 'run', 'nightly-report']

@@ -88,6 +88,7 @@ def test_clients_notice_no_failure_of_a_member():
         check_nothing_was_refused(cluster)
 
 
+@traits(tier='extended')
 def test_a_gateway_recovers_after_all_members_were_down():
     with behind_gateways(0, members=1) as (cluster,), cluster.gateway(REQUEST_TIMEOUT='2000').client() as client:
         wait_for('a write', lambda: client.cmd('SET', 'k', 1) == 'OK')
@@ -236,6 +237,7 @@ def test_a_pause_holds_the_writes_of_old_and_new_gateways():
         assert sorted(writer.cmd_reply() for writer in writers) == [1, 2]
 
 
+@traits(tier='extended')
 def test_a_stopping_gateway_serves_until_its_clients_have_gone():
     with behind_gateways(0, members=1) as (cluster,):
         path = f'{cluster.base}/gateway.sock'

@@ -109,6 +109,7 @@ def test_unsuitable_clusters_and_settings_say_what_to_do():
         assert gateway.wait() == 2 and 'CONSENSUS_TYPE=pbft' in gateway.log(), gateway.log()
 
 
+@traits(tier='extended')
 def test_a_gateway_exits_when_its_cluster_is_replaced():
     with behind_gateways(members=1) as (cluster, gateway):
         cluster.all[0].kill()

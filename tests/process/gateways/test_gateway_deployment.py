@@ -114,7 +114,7 @@ def test_the_sidecar_example():
             assert containers.succeeds(liveness, environment(gateway))
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_the_systemd_unit():
     unit = configparser.ConfigParser(strict=False, interpolation=None)
     unit.read(f'{ROOT}/deploy/systemd/synaxis-gateway.service')

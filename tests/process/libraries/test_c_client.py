@@ -195,6 +195,7 @@ def lose_reply(node, command, calls, was_executed, status='OK'):
         app.result(status)
 
 
+@traits(tier='extended')
 def test_a_request_whose_reply_is_lost_takes_effect_once():
     with single_node() as (node, client):
         def is_held():

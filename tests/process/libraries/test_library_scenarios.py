@@ -8,7 +8,6 @@ from traits import traits
 TRAITS = traits(tier='extended', pbft=True)
 
 
-@traits(tier='default')
 def test_locks_and_semaphores_admit_only_their_number_of_holders():
     @on_every_api
     def scenario(stage):
@@ -44,7 +43,6 @@ def test_an_election_is_observed():
         assert observer.event() == []
 
 
-@traits(tier='default')
 def test_a_topic_is_created_and_its_messages_are_published_and_cancelled():
     @on_every_api
     def scenario(stage):
@@ -89,7 +87,6 @@ def test_dead_letters_are_paged_and_discarded_by_id():
         worker.stop()
 
 
-@traits(tier='default')
 def test_bad_handlers_make_dead_letters_which_are_redriven_and_discarded():
     @on_every_api
     def scenario(stage):
@@ -132,7 +129,6 @@ def test_a_handler_retries_after_its_own_delay_and_commits():
         assert nack[nack.index('DELAY') + 1] == '50', nack
 
 
-@traits(tier='default')
 def test_a_schedule_publishes_until_it_is_removed():
     @on_every_api
     def scenario(stage):

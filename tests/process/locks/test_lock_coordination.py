@@ -147,6 +147,7 @@ def test_unblocking_and_revoked_rights():
         assert client.read_push(30)[2] == 'forced'
 
 
+@traits(tier='extended')
 def test_a_node_without_a_quorum_tells_its_watchers_and_observers():
     with started(3, REQUEST_TIMEOUT='2s') as cluster:
         node = cluster.nodes[0]

@@ -16,6 +16,7 @@ TRAITS = traits(pbft=True)
 ODD = '<script>alert(1)</script>\n"quoted" \\ é 🔒'
 
 
+@traits(tier='extended')
 def test_views_show_what_other_nodes_did():
     with Cluster(3) as cluster:
         first, second, third = cluster.nodes

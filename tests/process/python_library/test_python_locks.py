@@ -6,6 +6,7 @@ from unittest import mock
 
 from harness import wait_for
 from support.python_client_help import LONG, PATIENCE, Relay, addresses, ask, in_background, one_node, raises, synaxis, wait_for_waiters
+from traits import traits
 
 
 def manual_clock():
@@ -33,6 +34,7 @@ def test_modes_and_owners():
             client.cache.set('key', 'value', fence=lock)
 
 
+@traits(tier='extended')
 def test_waiters_are_served_in_order_and_can_stop():
     with one_node() as (node, client):
         stop, waiters = threading.Event(), []

@@ -7,6 +7,7 @@ from unittest import mock
 
 from harness import Skip, wait_for
 from support.python_client_help import LONG, PATIENCE, addresses, one_node, raises, synaxis, working
+from traits import traits
 
 
 def letters(queue):
@@ -102,6 +103,7 @@ def test_a_hung_thread_fails_at_its_time_limit_with_the_place_where_it_hangs():
         assert letter.trace.splitlines()[-1].startswith('    at hang ('), letter.trace
 
 
+@traits(tier='extended')
 @mock.patch('synaxis._handling.ROOM_PAUSE', 0)
 def test_a_handler_that_finds_the_database_full_runs_again_only_if_its_topic_allows_retries():
     def handler(message):

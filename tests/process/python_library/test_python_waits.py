@@ -8,6 +8,7 @@ from harness import wait_for
 from libraries.scenarios.relay import Relay
 from python_library.test_python_tasks import application, drain
 from support.python_client_help import LONG, PATIENCE, addresses, in_background, one_node, raises, synaxis, working
+from traits import traits
 
 
 def awaited(relay):
@@ -15,6 +16,7 @@ def awaited(relay):
     return set(next(reversed(relay.sent('QUEUE.WAIT')), [])[2::2])
 
 
+@traits(tier='extended')
 def test_a_thousand_threads_and_tasks_wait_on_one_connection_without_polling():
     async def gather(jobs):
         return await asyncio.gather(*(job.aresult(LONG) for job in jobs))

@@ -85,6 +85,7 @@ def check_discard_by_id(client, letters):
     assert lag(client, 'jobs', 'other')['ready'] == len(letters) + 1
 
 
+@traits(tier='extended')
 def test_one_order_through_a_gateway_and_in_another_database():
     needs_raft('a gateway needs Raft')
     with behind_gateways(env=CALM) as (_, gateway), gateway.client(timeout=60) as client:

@@ -6,6 +6,7 @@ from typing import Any
 from harness import CALM, Cluster, expect_error, retry, wait_for, wait_raised
 from queue_help import take
 from resp import Client, RespError, as_map, encode
+from traits import traits
 
 HOUR_MS = 60 * 60 * 1000
 GROUP = ('jobs', 'GROUP', 'g')
@@ -193,6 +194,7 @@ def test_a_transaction_opens_a_whole_batch_or_nothing():
         assert states(client, *open_batch(2)) == 'waiting ready ready'
 
 
+@traits(tier='extended')
 def test_the_oldest_outcomes_make_room():
     with started(env={'QUEUE_MEMORY': '2mb'}) as (cluster, client):
         jobs = []

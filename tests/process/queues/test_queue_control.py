@@ -92,6 +92,7 @@ def test_control_under_pbft():
         check_control(client)
 
 
+@traits(tier='extended')
 def test_due_retried_and_redriven_messages_are_ready():
     with started(3) as (cluster, client):
         create(client)

@@ -28,6 +28,7 @@ def options_of(client: Client, topic: str) -> tuple[object, ...]:
     return info['partitions'], info['max_deliver'], info['ordered'], info['placement']
 
 
+@traits(tier='extended')
 def test_a_topic_comes_back_with_its_options() -> None:
     with started('PARTITIONS', 2, 'MAXDELIVER', 0, 'ORDERED', 'key', 'COLOCATE') as (cluster, client):
         enqueue(client)

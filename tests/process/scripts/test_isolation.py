@@ -120,6 +120,7 @@ def as_script(client, commands):
     assert client.cmd('EVAL', calls + ' return 1', len(names), *names) == 1
 
 
+@traits(tier='extended')
 def test_no_stale_read_after_observing_a_transaction():
     check_no_stale_read(as_transaction, 'through')
 

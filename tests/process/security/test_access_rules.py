@@ -201,6 +201,7 @@ def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
             expect_error('WRONGPASS', run, node, 'PING', user='eve')
 
 
+@traits(tier='extended')
 def test_a_node_without_a_link_to_the_leader_learns_of_the_first_user():
     needs_raft('a replica follows the others without its primary')
     with ProxiedCluster(3, {**CALM, 'REQUEST_TIMEOUT': '500ms'}) as cluster:
@@ -283,6 +284,7 @@ def test_a_pattern_does_not_reach_other_databases_by_their_stored_names():
         assert run(node, 'GET', '{db#3}salary', user='spelled') == run(node, 'GET', '{db#3}salary', user='all') == '42'
 
 
+@traits(tier='extended')
 def test_a_connection_belongs_to_one_creation_of_its_user():
     """The gateway is stopped, so that it sees only the result of both changes."""
     needs_raft('there are no gateways')

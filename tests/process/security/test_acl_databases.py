@@ -152,6 +152,7 @@ def test_a_deadlock_names_no_lock_of_another_database():
                 assert ('payroll' in error) == (database == 3), error
 
 
+@traits(tier='extended')
 def test_a_restored_user_stays_confined():
     needs_raft('test_backup_pbft covers PBFT')
     with Cluster(1, env=ENV) as old, Cluster(1, env=ENV, start=False) as new, old.nodes[0].client(timeout=60) as admin:

@@ -110,6 +110,7 @@ def test_a_node_with_the_keys_of_another_cluster_is_named_and_kept_out():
         cluster.wait_ready()
 
 
+@traits(tier='extended')
 def test_a_key_is_changed_while_the_cluster_runs():
     """Only the node whose key changes is restarted. The others reread PEER_KEYS when it reconnects."""
     with keyed(Cluster(3, start=False)) as cluster:

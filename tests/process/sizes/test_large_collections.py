@@ -26,7 +26,7 @@ def push(client, key, count, size):
         retry(client.cmd, 'RPUSH', key, item(number, size))
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_long_replies_reach_every_node():
     with Cluster(env=CALM) as cluster:
         prepare(cluster)

@@ -71,7 +71,7 @@ def pop_while_blocked(cluster, element):
         assert worker.cmd('BRPOP', 'jobs', 0) == ['jobs', 'next']
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_a_blocking_pop_delivers_a_long_element():
     with Cluster(env=CALM) as cluster:
         prepare(cluster)

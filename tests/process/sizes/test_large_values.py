@@ -25,7 +25,7 @@ def elections(cluster):
     return sum(node.metric('synaxis_consensus_elections_total') for node in cluster.nodes if node.alive())
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_large_values_in_and_out():
     with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)

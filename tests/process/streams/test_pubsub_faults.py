@@ -128,6 +128,7 @@ def test_a_node_that_falls_behind_the_backlog_closes_its_subscribers():
         wait_for('the reason to be logged', lambda: 'too far behind' in node.log())
 
 
+@traits(tier='extended')
 def test_a_message_waits_until_older_cached_copies_are_gone():
     """The reader's node cannot hear of the write, and serves its copy until its lease ends."""
     needs_raft('no node caches keys')

@@ -212,7 +212,6 @@ def test_nor_with_streams_on_the_cache_nodes():
     check_new_cluster(SEPARATE, {'STREAMS_WITH': 'cache'})
 
 
-@traits(tier='default')
 def test_old_data_needs_legacy_code_only_until_it_is_open():
     """This is the control: the trace does show calls."""
     cluster, _ = open_stored(f'{ROOT}/tests/compat/a027c02/one')
