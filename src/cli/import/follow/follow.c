@@ -87,7 +87,10 @@ static void refuse_target_keys(struct import *im, uint32_t database, uint64_t ke
 
 void import_take_database(struct import *im, uint32_t database)
 {
-    uint64_t keys = im->owns[database] ? 0 : import_count_selected(im, write_batch_server(im->batch, database));
+    if (im->owns[database]) {
+        return;
+    }
+    uint64_t keys = import_count_selected(im, write_batch_server(im->batch, database));
     if (keys > 0) {
         refuse_target_keys(im, database, keys);
     }
