@@ -47,7 +47,6 @@ TESTS = [
         test_cache_bcast.test_tracking_options_as_redis
         test_cache_coherence.test_cache_checker_catches_what_it_is_for
         test_cache_coherence.test_cache_states_of_a_line
-        test_cache_coherence.test_cache_states_of_a_line_written_back
         test_cache_coherence.test_cache_invalidate
         test_cache_coherence.test_cache_invalidate_loses_nothing_dirty
         test_cache_drivers.test_cache_by_redis_cli
@@ -66,7 +65,6 @@ TESTS = [
         test_crash.test_a_second_sigterm_ends_at_once
         test_crash.test_a_change_of_leader_never_shortens_a_ttl
         test_crash.test_a_minority_refuses_and_never_grants
-        test_partition.test_a_leader_cut_off_with_resets
         test_partition.test_garbage_on_the_peer_port
         test_partition.test_a_shutdown_while_a_peer_is_being_dialled
         test_partition.test_every_address_of_a_host_is_tried
@@ -76,7 +74,6 @@ TESTS = [
         test_queue_crash.test_a_group_goes_on_when_the_node_of_its_members_dies
         test_queue_disk.test_a_full_disk_refuses_publishes_and_recovers
         test_queue_disk.test_a_short_block_outlasts_a_slow_join
-        test_run_script.test_run_brings_up_three_nodes_and_ctrl_c_stops_them
         test_run_script.test_run_names_a_port_in_use_before_it_builds
         test_run_script.test_run_stop_knows_that_a_dead_node_is_dead_when_the_build_is_gone
         test_run_script.test_run_refuses_a_given_program_that_does_not_exist
@@ -88,29 +85,42 @@ TESTS = [
         test_bad_resp.test_connections_beyond_the_limit
         test_bad_resp.test_more_idle_clients_than_descriptors
         test_bad_resp.test_i09_strangers_are_not_kept
+        test_bad_resp.test_i10_a_million_pipelined_commands_are_answered_when_read
+        test_cache.test_cache_as_redis_resp2
+        test_cache.test_cache_as_redis_resp3
         test_cache_coherence.test_cache_back_a_command_whose_key_is_not_given_up_says_so
+        test_cache_coherence.test_cache_states_of_a_line_written_back
         test_cache_faults.test_cache_a_paused_node_serves_nothing_stale
+        test_cache_memory.test_cache_memory_is_bounded
+        test_cache_metrics.test_cache_metrics_count_what_happened
         test_cache_scripts.test_every_known_script_is_recognised_by_its_digest
         test_cache_scripts.test_redlock_scripts_do_what_they_say
+        test_cache_scripts.test_redis_py_locks_run_unchanged
         test_cache_state.test_cache_state_has_lines_directory_and_memory
         test_cache_track.test_what_takes_a_copy_tells_of_it
         test_cli.test_a_cluster_without_majority_is_named
         test_cli.test_a_short_bench_prints_json
         test_cli.test_lock_run_renews_beyond_the_ttl
+        test_cli.test_a_short_bench_of_the_cache_prints_json
+        test_cli.test_cache_by_the_command_line
         test_crash.test_kill_9_of_the_leader_under_load
         test_crash.test_a_sigterm_moves_the_leader_without_an_election_timeout
         test_http.test_metrics_are_accepted_by_promtool
         test_locks.test_the_limits_on_a_session_ttl_and_on_the_wait_graph
+        test_members.test_a_node_is_added_and_another_removed_under_load
+        test_partition.test_a_leader_cut_off_with_resets
         test_queue.test_a_dead_consumers_messages_come_to_the_others_and_its_receipts_are_stale
         test_queue.test_names_that_no_topic_has_cost_no_memory
         test_queue_disk.test_consumed_backlogs_leave_the_disk
         test_queue_disk.test_a_small_filesystem_fills_with_a_backlog_and_recovers_when_it_is_consumed
         test_queue_input.test_large_claims_are_cut_and_nothing_is_lost
+        test_run_script.test_run_brings_up_three_nodes_and_ctrl_c_stops_them
         test_streams.test_streams_as_redis_resp2
         test_streams.test_streams_that_are_large
         test_streams.test_streams_by_a_python_program
         test_streams.test_streams_by_a_node_program
         test_streams.test_streams_by_redis_benchmark
+        test_streams.test_streams_as_redis_resp3
     """),
     (dict(tier='full'), """
         test_bad_resp.test_a_slow_reader_of_pushes_is_cut_off_not_buffered

@@ -177,14 +177,19 @@ class Unit(Step):
     in_slow_suite: bool | None = None
     # The step has only the tests whose names begin with a match of this pattern.
     matching: str = ''
+    # The tests with these names are in the step, or are not, whatever the two rules above say.
+    including: tuple[str, ...] = ()
+    excluding: tuple[str, ...] = ()
     # A timeout only ends a test that hangs, so it is generous enough for a busy machine.
     slow: int = 8
     env: Mapping[str, str] = field(default_factory=dict)
 
     def selected(self) -> dict[str, UnitTest]:
         assert self.build is not None
-        tests = {f'{test.suites[0]}/{test.name}': test for test in self.build.unit_tests() if self.in_slow_suite in (None, 'slow' in test.suites)}
-        return {name: test for name, test in tests.items() if re.match(self.matching, name) and (not self.only or name in self.only)}
+        tests = {f'{test.suites[0]}/{test.name}': test for test in self.build.unit_tests()}
+        names = {name for name, test in tests.items() if self.in_slow_suite in (None, 'slow' in test.suites) and re.match(self.matching, name)}
+        names = names.union(self.including).difference(self.excluding)
+        return {name: test for name, test in tests.items() if name in names and (not self.only or name in self.only)}
 
     def tests(self) -> list[str]:
         return list(self.selected())

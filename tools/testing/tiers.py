@@ -1,4 +1,5 @@
 """The steps of each tier of ./test. steps.py implements the kinds of step."""
+import pathlib
 import subprocess
 import zlib
 from dataclasses import replace
@@ -92,9 +93,9 @@ SEED_PARTS, ADVERSARY_PARTS, ASAN_PARTS, TSAN_PARTS = 10, 4, 2, 6
 # A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
 FUZZ_SECONDS, FUZZ_PARTS = 600, 8
 
+LONGER_UNITS = tuple(line for line in pathlib.Path(ROOT, 'tools/testing/longer_units.txt').read_text('utf-8').splitlines() if not line.startswith('#'))
 # Only --full runs the other slow unit tests, and sanitizes the other fast ones.
-SLOW_UNITS_IN_CI = (r'queue/|consensus/pbft_random|nodes/(doors|pauses|service_layout|successor|time|two_voters)|'
-                    r'nodes/(busy_leader|gateway_polls|locks_bft|stale_links|switch|transactions_bft|unlogged_writes|versions_bft)$|'
+SLOW_UNITS_IN_CI = (r'queue/|nodes/(doors|pauses|service_layout|successor|time|two_voters)|'
                     r'nodes/.*(pipeline|pop|queue|stream|block|consum|wait|publish)')
 SANITIZED_UNITS_IN_CI = (r'communication/|rdb/|storage/(?!store log_read)|nodes/.*(consum|block|stream|wait|publish)|'
                          r'fuzz/corpus_(binary|client|http|json|log|pbft|peer_frames|raft|rdb|resp|snapshot)')
@@ -161,14 +162,14 @@ QUICK: list[Step] = [
 
 # This tier must end within 5 minutes on a bare machine with two cores, including its build but not its installations.
 DEFAULT: list[Step] = [
-    Unit('unit', in_slow_suite=False),
+    Unit('unit', in_slow_suite=False, excluding=LONGER_UNITS),
     *seeds('default'),
     Processes('process', '--tier default', needs=('drivers', 'prometheus', 'helm')),
     Processes('process-pbft', '--tier default --consensus pbft --having pbft_in_ci', needs=('drivers',)),
 ]
 
 EXTENDED: list[Step] = [
-    Unit('unit', in_slow_suite=True, matching=SLOW_UNITS_IN_CI),
+    Unit('unit', in_slow_suite=True, matching=SLOW_UNITS_IN_CI, including=LONGER_UNITS),
     *simulator('extended'),
     Processes('process', '--tier extended',
               needs=('drivers', 'more-drivers', 'frameworks', 'recent-python', 'prometheus', 'helm', 'site', 'wheel', 'debhelper')),

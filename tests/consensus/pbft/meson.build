@@ -2,7 +2,7 @@ pbft_net_lib = static_library('pbft_net', files('pbft_liar.c', 'pbft_net.c', 'pb
 pbft_net_dep = declare_dependency(link_with : pbft_net_lib, dependencies : pbft_dep, include_directories : include_directories('.'))
 
 pbft_random = executable('test_pbft_random', 'test_pbft_random.c', dependencies : pbft_net_dep)
-test('pbft_random', pbft_random, suite : ['consensus', 'slow'], timeout : 120)
+test('pbft_random', pbft_random, suite : 'consensus', timeout : 120)
 # In this seed, a replica retransmits a COMMIT whose certificate a later view has replaced.
 test('pbft_replaced_certificate', pbft_random, args : ['1485', '1', '2048'], suite : 'consensus')
 # The runner of transcripts is Raft's; the script language is not.

@@ -189,7 +189,7 @@ def test_a_download_finishes_although_other_backups_replace_its_snapshot():
             assert child.wait() == 0 and size < 1.2 * os.path.getsize(path)
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_verify_ignores_a_node_that_forges_the_snapshot():
     with pbft_cluster() as cluster, socketserver.ThreadingTCPServer(('127.0.0.1', 0), Forger) as forger:
         nodes, path = cluster.nodes, os.path.join(cluster.base, 'backup')

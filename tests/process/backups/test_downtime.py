@@ -57,7 +57,7 @@ def test_downtime_counts_for_keys_but_not_for_retention():
         check_an_hour_later(restart_with_clocks(cluster, clocks, [HOUR_MS] * len(clocks)))
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_one_wrong_clock_expires_nothing():
     with Cluster(3, start=False) as cluster:
         clocks = [Faults(node) for node in cluster.all]

@@ -30,7 +30,7 @@ def wait_caught_up(cluster, survivor, cut_off_from=None):
     wait_for(f'{survivor.name} to catch up', caught_up)
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_the_survivor_of_three_begins_a_cluster():
     needs_raft('one node alone proves nothing')
     with Cluster(3) as old, Cluster(names=['s1', 's2', 's3'], start=False) as new:

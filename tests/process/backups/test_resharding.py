@@ -159,7 +159,7 @@ def consume(say, topic, count):
     return sorted(message['payload'] for message in came)
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_everything_arrives_when_a_single_keyspace_is_sharded():
     needs_resharding()
     with Cluster(1, {'KEYSPACE': 'single', 'GROUPS': '3'}) as old, Cluster(1, sharded=True, start=False) as new:

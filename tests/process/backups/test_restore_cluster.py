@@ -81,7 +81,7 @@ def test_keys_that_do_not_fit_are_kept_until_the_limit_is_lowered():
         wait_for('eviction', lambda: say('DBSIZE') < KEYS / 2)
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_each_node_restores_its_own_share():
     with Cluster(1, env={'GROUPS': '4'}, sharded=True) as old, Cluster(5, start=False) as new:
         say = speaker(old.nodes[0])

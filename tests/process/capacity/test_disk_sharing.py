@@ -130,7 +130,7 @@ def test_a_quota_refuses_only_what_grows() -> None:
         retry(greedy.cmd, 'SET', '{s}key', 'value', words=('FULL',))
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_draining_has_a_bound() -> None:
     with tenants() as (_, greedy, small):
         greedy.cmd('QUEUE.CREATE', '{s}out')

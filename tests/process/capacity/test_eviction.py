@@ -174,7 +174,7 @@ def evict_keys_with_short_ttl(client):
     wait_for('the others to be evicted', lambda: write(client, 'more', 100, 'EX', 90000) or not client.cmd('KEYS', 'victim:*'))
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_an_evicted_key_is_gone_for_everyone():
     with new_cluster(3, 'volatile-ttl', NOTIFY_KEYSPACE_EVENTS='Ke') as cluster:
         prepare(cluster, 0, 'volatile-ttl')

@@ -35,6 +35,7 @@ def test_bcast_reaches_a_node_whose_disk_was_replaced():
         check_bcast(writer, node)
 
 
+@traits(tier='extended')
 def test_bcast_reaches_a_new_node_with_the_name_of_one_that_was_removed_long_ago():
     """The remaining node leads throughout. Its clock is advanced, so that it drops the removed node as a peer."""
     needs_raft('PBFT has no tracking')

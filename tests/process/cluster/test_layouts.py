@@ -70,7 +70,7 @@ def test_clusters_of_one_type():
         check_layout([word])
 
 
-@traits(tier='default', redis_store=True)
+@traits(tier='extended', redis_store=True)
 def test_three_types():
     check_layout(THREE)
     check_layout(THREE, WITH_CACHE)

@@ -44,6 +44,7 @@ def logs_are_replicated(cluster):
     return len(done) == len(groups)
 
 
+@traits(tier='extended')
 def test_a_replaced_disk_does_not_vote():
     with Cluster(3) as cluster:
         first, second, third = cluster.all
@@ -64,6 +65,7 @@ def test_a_replaced_disk_does_not_vote():
         assert [retry(node.client(timeout=20).cmd, 'GET', 'key') for node in cluster.all] == ['new'] * 3
 
 
+@traits(tier='extended')
 def test_a_rolled_back_node_is_detected_and_rejoins():
     with Cluster(3) as cluster:
         first, second, third = cluster.nodes

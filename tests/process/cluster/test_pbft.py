@@ -279,7 +279,6 @@ def test_correcting_a_primary_that_is_outvoted_shortens_no_lock():
                 assert holder['ttl_ms'] > 600000 - 1000 * (time.monotonic() - began) - 100, (own_ms, holder)
 
 
-@traits(tier='default')
 def test_only_the_node_with_a_wrong_clock_logs_it():
     with Cluster(4, pbft=True, start=False) as cluster:
         wrong = cluster.all[2]

@@ -113,6 +113,7 @@ def test_publish_skips_or_reports_blank_lines():
         assert 'empty' in synaxis(cluster, 'queue', 'publish', 'mail', '').stderr
 
 
+@traits(tier='extended')
 def test_a_rerun_of_a_long_input_publishes_nothing():
     with Cluster(1) as cluster:
         lines = pathlib.Path(cluster.base, 'lines')

@@ -9,6 +9,7 @@ import signal
 import subprocess
 
 from harness import BINARY, SANITIZER, SLOW, wait_for
+from traits import traits
 
 
 def sleeping_children(parent):
@@ -22,6 +23,7 @@ def sleeping_children(parent):
     return found
 
 
+@traits(tier='extended')
 def test_the_remaining_seeds_run_after_an_abort_and_a_crash():
     """Nothing reads the trace at first, so both workers block on the full pipe in their first seeds, 1 and 2."""
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))

@@ -82,6 +82,7 @@ def compare_streams(proto):
     assert not wrong, f'{len(wrong)} replies:\n' + '\n'.join(wrong)
 
 
+@traits(tier='extended')
 def test_streams_as_in_redis_resp2():
     compare_streams(2)
 
@@ -353,6 +354,7 @@ def test_pushes_and_monitor_omit_the_database_prefix():
         assert b' [11 127.0.0.1:' in shown[1] and shown[1].endswith(b'"GET" "price"'), shown
 
 
+@traits(tier='extended')
 def test_a_database_outlives_its_leader():
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)

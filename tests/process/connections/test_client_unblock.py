@@ -97,6 +97,7 @@ def test_unblock_races_with_a_lock_grant():
     assert len(seen) > 1, seen
 
 
+@traits(tier='extended')
 def test_unblock_races_with_a_stream_entry():
     """XADD races with CLIENT UNBLOCK. A NOACK entry cannot be redelivered, so this read or the next must return it."""
     with Cluster(3) as cluster, cluster.nodes[0].client() as one, cluster.nodes[0].client() as other, cluster.nodes[2].client() as writer:

@@ -132,6 +132,7 @@ def test_identical_requests_for_messages_share_claims():
         wait_for('a pipeline without other entries', takes_few_commits)
 
 
+@traits(tier='extended')
 def test_pipelined_requests_for_messages_wait_for_a_client_that_does_not_read():
     consume, count = ('QUEUE.CONSUME', *GROUP, 'SHARED', 'CONSUMER'), 40
     with Cluster(1, CALM) as cluster, cluster.nodes[0].client(timeout=60) as slow, cluster.nodes[0].client(timeout=60) as other:

@@ -69,7 +69,7 @@ def test_unsafe_and_mistyped_values_are_refused():
         assert done.returncode != 0 and named in done.stderr, (value, done.stderr)
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_tls_backups_and_the_cluster_version_must_be_chosen():
     def open_choices(*values):
         done = helm('template', 'orders', CHART, *(word for value in values for word in ('--set', value)))

@@ -120,6 +120,7 @@ def test_temporary_files_go_to_a_writable_volume():
         assert nodes and all(any(volume.endswith(':' + node['environment']['TMPDIR']) for volume in node['volumes']) for node in nodes)
 
 
+@traits(tier='extended')
 def test_every_setting_is_passed_on_or_fixed():
     fixed = {f'SYNAXIS_{name}' for name in FIXED} | {'TMPDIR', 'SYNAXIS_STRICT_REDIS'}
     wanted = settings() - fixed

@@ -187,7 +187,6 @@ def test_a_host_with_only_ipv6_addresses_listens_on_ipv6() -> None:
         assert files['s1/standby.env'] == b'STANDBY_HTTP=[::]:8001\n'
 
 
-@traits(tier='default')
 def test_install_stops_if_only_the_machine_knows_that_its_name_has_no_ipv4_address() -> None:
     with site() as s:
         s.init('--nodes', 'n1,n2', '--standby', 's1')

@@ -50,7 +50,7 @@ def test_services_and_the_budget_find_the_pods():
     assert budget['selector']['matchLabels'].items() <= labels.items() and budget['maxUnavailable'] == 1 <= (nodes['replicas'] - 1) // 2
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_pods_are_what_kubernetes_lets_run():
     """Checks users, volumes and probes, which the type check does not cover."""
     nodes, pods, container = parts()

@@ -21,6 +21,7 @@ def check_nothing_was_refused(cluster):
     assert [member.refused('forward') for member in cluster.all] == [0] * len(cluster.all)
 
 
+@traits(tier='extended')
 def test_keys_transactions_and_large_values():
     with behind_gateways(2, sharded=True) as (cluster, first, second), first.client() as one, second.client() as other:
         assert one.cmd('WATCH', 'k') == other.cmd('SET', 'k', 1) == one.cmd('MULTI') == 'OK'
@@ -58,6 +59,7 @@ def test_cache_invalidate_counts_the_copies_that_it_drops() -> None:
         wait_for('no copies', lambda: client.cmd('CACHE.INVALIDATE', 'k') == 0)
 
 
+@traits(tier='extended')
 def test_clients_notice_no_failure_of_a_member():
     with behind_gateways(2) as (cluster, first, second), first.client(timeout=30) as producer:
         subscriber, worker, consumer = (second.client(timeout=30) for _ in range(3))

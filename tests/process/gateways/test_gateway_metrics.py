@@ -103,6 +103,7 @@ def test_each_read_of_a_database_with_copies_is_one_hit_or_miss() -> None:
         wait_for("the gateway's own hits", lambda: keyspace_hits(gateway) > sum(map(keyspace_hits, cluster.all)))
 
 
+@traits(tier='extended')
 def test_members_show_the_certificates_and_consumers_of_gateways() -> None:
     secret = {'GATEWAY_SECRET': 'a' * 32}
     with GatewayCluster(1, secret, start=False) as cluster:

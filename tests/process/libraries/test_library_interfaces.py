@@ -88,6 +88,7 @@ def test_node_breaks_are_told_from_additions():
     assert [change for change, new in zip(paths, described, strict=True) if node_breaks(described[0], new)] == breaks
 
 
+@traits(tier='extended')
 def test_c_breaks_are_told_from_additions():
     header = stored('synaxis.h.txt')[0]
     assert not c_breaks(header, header.replace('uint64_t reserved[8];', 'uint64_t added, reserved[7];'))

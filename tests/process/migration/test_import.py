@@ -205,6 +205,7 @@ def test_unsuitable_servers_are_refused():
         assert 'lost its master' in run_import(redis.port, cluster, code=1).stderr
 
 
+@traits(tier='extended')
 def test_passwords_work_and_are_never_printed():
     with servers(env={'REQUIREPASS': 'target-secret'}) as (redis, cluster, old, new):
         add_streams(old)

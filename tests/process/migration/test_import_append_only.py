@@ -89,6 +89,7 @@ def test_keys_expire_only_after_the_replay():
         assert_as_redis_loads(directory, new)
 
 
+@traits(tier='extended')
 def test_only_the_last_file_may_be_truncated():
     whole, tail = commands('INCR n; MULTI; INCR n; EXEC'), commands('MULTI; SWAPDB 0 1; INCR n; EXEC')
     with servers() as (_, cluster, _, new):

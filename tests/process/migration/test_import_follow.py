@@ -75,6 +75,7 @@ def follows_every_kind(*redis_options, **cluster_options):
         assert listener.cmd_reply() == ['message', 'news', 'hello']
 
 
+@traits(tier='extended')
 def test_every_kind_of_write_is_followed():
     follows_every_kind(*AT_ONCE)
 

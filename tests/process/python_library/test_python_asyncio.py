@@ -86,6 +86,7 @@ async def test_a_cancellation_at_any_await_leaves_no_lock(node, client):
         assert task.result() is None and n > 3
 
 
+@traits(tier='extended')
 @with_client
 async def test_a_lock_that_nobody_can_release_is_given_up(node, client):
     await client.lock('kept while its task runs', ttl=LONG)

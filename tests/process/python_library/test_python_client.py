@@ -206,6 +206,7 @@ def test_users():
                 synaxis.connect(addresses(node), user='ann', password=password)
 
 
+@traits(tier='extended')
 def test_tls():
     with Cluster(1, start=False) as cluster:
         node, pki = cluster.nodes[0], Pki(cluster.base)

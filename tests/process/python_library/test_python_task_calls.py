@@ -16,6 +16,7 @@ from unittest import mock
 from harness import BINARY, wait_for
 from python_library.test_python_tasks import application, drain, running
 from support.python_client_help import LONG, PACKAGE, PATIENCE, addresses, in_background, raises, synaxis
+from traits import traits
 
 HOOKS = {'encode': lambda value: {'$uuid': value.hex}, 'decode': lambda found: uuid.UUID(found['$uuid']) if '$uuid' in found else found}
 ID = uuid.UUID(int=7)
@@ -50,6 +51,7 @@ def test_two_tasks_cannot_share_a_name():
             mistake()
 
 
+@traits(tier='extended')
 def test_a_script_names_its_tasks_as_a_worker_imports_them():
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, 'shop').mkdir()
@@ -138,6 +140,7 @@ def test_a_unique_job_waits_only_once():
         assert job.result(PATIENCE) == 1 and reindex.enqueue('e').id != job.id
 
 
+@traits(tier='extended')
 def test_many_jobs_take_few_round_trips_that_are_safe_to_repeat():
     with application() as (app, _):
         real, rounds, last = synaxis._task_batch.request, [], app.remote('last', queue='last').prepare()

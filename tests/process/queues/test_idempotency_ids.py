@@ -105,7 +105,6 @@ def test_a_repeat_confirms_no_lost_lock_or_session():
             expect_error('NOSESSION', retry, again.cmd, *create)
 
 
-@traits(tier='default')
 def test_message_ids_belong_to_a_user():
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)

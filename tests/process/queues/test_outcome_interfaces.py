@@ -184,6 +184,7 @@ def test_what_each_role_may_see() -> None:
                     assert ann.cmd('QUEUE.ACK', *GROUP, receive(ann)['receipt'], 'RESULT', 'done') == 1
 
 
+@traits(tier='extended')
 def test_a_job_on_the_command_line() -> None:
     with started('PARTITIONS', 1, 'MAXDELIVER', 1) as (cluster, client):
         def publish(*words: object) -> str:

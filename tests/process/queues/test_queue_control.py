@@ -79,6 +79,7 @@ def check_control(client):
     assert counts(client) == (0, 2, 0) and not lag(client, 'jobs')['paused']
 
 
+@traits(tier='extended')
 def test_control_through_a_gateway_and_in_another_database():
     needs_raft('a gateway needs Raft')
     with behind_gateways(env=CALM) as (_, gateway), gateway.client(timeout=60) as client:
@@ -171,6 +172,7 @@ def test_refusals():
         assert 'only some partitions' in expect_error('NOGROUP', client.cmd, 'QUEUE.PAUSE', *GROUP)
 
 
+@traits(tier='extended')
 def test_a_node_notices_that_a_topic_has_replaced_a_stream():
     with started(3) as (cluster, client), cluster.nodes[1].client(timeout=60) as other:
         client.cmd('XADD', 'jobs', '*', 'a', 'b')

@@ -79,6 +79,7 @@ def test_stream_commands_obey_the_limits():
         assert client.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'NOACK', 'STREAMS', 'jobs', '>') is None
 
 
+@traits(tier='extended')
 def test_a_topic_in_several_raft_groups_needs_split():
     needs_raft('PBFT has one group')
     with started(3) as (cluster, client), cluster.nodes[1].client(timeout=60) as other:

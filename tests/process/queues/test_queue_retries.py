@@ -10,6 +10,7 @@ from queue_help import ack, consume, lag, publish
 from queues.test_queue_states import DAY_MS, GROUP, TRACE, command_line, create, reject, rows, started, states
 from support.disks import send_all
 from support.gateways import behind_gateways
+from traits import traits
 
 
 def drain(client, group='g'):
@@ -60,6 +61,7 @@ def test_a_retry_goes_behind_the_ready_messages():
         check_order_and_promotion(client)
 
 
+@traits(tier='extended')
 def test_retries_through_a_gateway():
     needs_raft('a gateway needs Raft')
     with behind_gateways(env=CALM) as (_, gateway), gateway.client(timeout=60) as client:
@@ -67,6 +69,7 @@ def test_retries_through_a_gateway():
         check_order_and_promotion(client)
 
 
+@traits(tier='extended')
 def test_retries_under_pbft():
     with started(4, pbft=True) as (_, client):
         check_order_and_promotion(client)

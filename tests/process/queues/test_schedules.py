@@ -171,6 +171,7 @@ def test_time_zones_come_from_tzdata():
                 wait_for('the warning', lambda: 'clock went back' in runner.text())
 
 
+@traits(tier='extended')
 def test_no_occurrence_is_repeated_when_runners_and_nodes_fail():
     with behind_gateways(0 if PBFT else 1, sharded=True) as (cluster, *gateways):
         gateway = cluster.nodes[-1] if PBFT else gateways[0]
@@ -205,6 +206,7 @@ def check_delivery(cluster, topic, *options):
         assert runner.child.wait(30 * SLOW) == 0
 
 
+@traits(tier='extended')
 def test_names_databases_and_users():
     with Cluster(1, {'GROUPS': '8'}, sharded=True) as cluster:
         wait_raised(cluster)
@@ -221,6 +223,7 @@ def test_names_databases_and_users():
         assert 'NOPERM' in synaxis(cluster, *login, 'queue', 'schedule', 'shop:mail', 'rare', '--cron', '@yearly').stderr
 
 
+@traits(tier='extended')
 def test_queue_nodes_and_a_full_cache():
     needs_raft('it has nodes of several types')
     for types in ['queue_node'], ['queue_node', 'cache_node', 'lock_manager']:
@@ -234,6 +237,7 @@ def test_queue_nodes_and_a_full_cache():
         check_delivery(cluster, 'jobs')
 
 
+@traits(tier='extended')
 def test_a_gateway_with_a_wrong_clock_publishes_nothing_early():
     needs_raft('it has a gateway')
     with behind_gateways() as (cluster, gateway):

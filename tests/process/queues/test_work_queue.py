@@ -67,6 +67,7 @@ def test_more_workers_than_partitions_all_get_work():
         assert_each_gets_one(client, idle_workers(cluster, 24))
 
 
+@traits(tier='extended')
 def test_all_workers_share_one_busy_partition():
     with topic(nodes=5) as (cluster, client):
         assert_each_gets_one(client, idle_workers(cluster, 24), 'KEY', 'same')
@@ -190,6 +191,7 @@ def test_priorities_overtake_a_million_messages():
     assert_priorities_overtake(1000000, 'SHARED')
 
 
+@traits(tier='extended')
 def test_a_priority_finds_its_key_anywhere_in_a_long_ordered_backlog():
     with topic('PARTITIONS', 1, 'ORDERED', 'key') as (_, client):
         client.cmd('QUEUE.PUBLISH', 'jobs', 'first', 'KEY', 'front')

@@ -280,6 +280,7 @@ def test_untagged_names_share_a_database():
         assert other.cmd('SELECT', 3) == 'OK' and other.cmd('MGET', 'state', 'count') == ['v', '1']
 
 
+@traits(tier='extended')
 def test_a_pipeline_is_done_in_its_order():
     """Pipelined scripts keep their order among other commands, errors, keys of several groups and keyless scripts."""
     add = "return redis.call('INCRBY', KEYS[1], ARGV[1])"

@@ -55,6 +55,7 @@ def test_a_denied_script_runs_by_no_route():
         assert in_all_databases(gateway, 'EVAL', TEXT, 0) == {7} and admin.cmd('SCRIPT', 'DENIED') == []
 
 
+@traits(tier='extended')
 def test_only_administrators_change_the_rules_and_within_bounds():
     with Cluster(1, env={'REQUIREPASS': 'secret'}) as cluster, cluster.nodes[0].client() as admin:
         wait_raised(cluster)

@@ -179,6 +179,7 @@ def test_runaway_scripts_of_one_transaction_share_one_further_ceiling():
         assert alone < in_all <= 2 * alone, (alone, in_all)
 
 
+@traits(tier='extended')
 def test_a_transaction_with_too_many_replies_runs_to_its_end_and_pops_nothing_unseen():
     needs_one_program('earlier releases skip the remaining commands', since=13)
     with Cluster(1, env={'SCRIPT_MEMORY': '16mb'}) as cluster, cluster.nodes[0].client() as client:

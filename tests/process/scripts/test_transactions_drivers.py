@@ -15,7 +15,6 @@ def test_transactions_of_redis_py():
     both_run('/usr/bin/python3', os.path.join(ROOT, 'tests', 'process', 'scripts', 'transactions_program.py'))
 
 
-@traits(tier='default')
 def test_transactions_of_ioredis():
     both_run('node', 'transactions.mjs', 'ioredis5', cwd=node_modules())
 

@@ -236,6 +236,7 @@ def test_rules_are_confirmed_beside_the_previous_release():
         cluster.wait_ready()
 
 
+@traits(tier='extended')
 def test_an_exposed_node_needs_a_file_that_closes_user_default():
     with Cluster(1, start=False) as cluster:
         path = os.path.join(cluster.base, 'users.acl')

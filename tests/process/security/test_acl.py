@@ -57,6 +57,7 @@ def may(client, *words):
         return False
 
 
+@traits(tier='extended')
 def test_rights_hold_over_keys_topics_and_locks_on_all_nodes():
     with Cluster(3) as cluster:
         wait_raised(cluster)
@@ -65,6 +66,7 @@ def test_rights_hold_over_keys_topics_and_locks_on_all_nodes():
             check_alice(node)
 
 
+@traits(tier='extended')
 def test_a_wrong_password_lets_nobody_in():
     with Cluster(1) as cluster:
         wait_raised(cluster)
@@ -83,6 +85,7 @@ def test_a_wrong_password_lets_nobody_in():
             assert 'secret' not in str(client.cmd('ACL', 'LIST')) and 'argon2id' in str(client.cmd('ACL', 'LIST'))
 
 
+@traits(tier='extended')
 def test_commands_pipelined_after_auth_run_as_the_new_user():
     """Hashing the password is slow, so commands pipelined after AUTH must wait for it."""
     with Cluster(1) as cluster:

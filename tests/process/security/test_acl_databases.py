@@ -42,6 +42,7 @@ def run(client, commands):
     return [client.cmd(*command.split()) for command in commands.split(';')][-1]
 
 
+@traits(tier='extended')
 def test_every_command_is_confined():
     of_one_database = set('dbsize flushdb keys randomkey scan lock.list lock.waitgraph queue.list fcall fcall_ro memory '
                           'object xgroup xinfo'.split())
@@ -56,6 +57,7 @@ def test_every_command_is_confined():
             assert (first_word(node, 'app', call.words) != 'NOPERM') == needs_none, call.words
 
 
+@traits(tier='extended')
 def test_no_command_follows_the_prefix_of_another_database():
     with confined() as (node, admin, _):
         for call in all_calls(admin):

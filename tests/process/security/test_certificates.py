@@ -65,6 +65,7 @@ def test_nobody_notices_a_new_certificate():
         assert 'lost the link' not in node.log()
 
 
+@traits(tier='extended')
 def test_a_pair_is_replaced_one_file_after_the_other():
     with Cluster(1, tls=True) as cluster:
         node = cluster.nodes[0]

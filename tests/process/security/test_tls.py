@@ -43,6 +43,7 @@ def test_a_peer_that_resets_the_connection_is_not_said_to_lack_tls() -> None:
         assert 'does not use TLS' not in node.log()
 
 
+@traits(tier='extended')
 def test_clients_and_nodes_speak_tls():
     with Cluster(3, tls=True) as cluster:
         ca = cluster.nodes[0].env['TLS_CA']

@@ -132,7 +132,7 @@ def test_the_manuals_users_can_import():
         assert done.returncode == 0 and new.cmd('DBSIZE') == 6, done
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_users_are_added_changed_and_removed():
     with one_node() as (cluster, client):
         path = os.path.join(cluster.base, 'secret')

@@ -62,6 +62,7 @@ def test_verify_confirms_only_a_grant_that_is_held():
         assert 0 < left(token, 'SHARED', 'ann') <= 600000
 
 
+@traits(tier='extended')
 def test_invented_grants_and_values_are_not_believed():
     with with_a_liar('LOCK.ACQUIRE LOCK.VERIFY LOCK.RELEASE CACHE.GET') as (nodes, client):
         held = acquire(client, 'taken', 'OWNER', 'ann', 'TTL', 600000)

@@ -53,7 +53,7 @@ def test_a_long_script_causes_no_election_expiry_or_timeout():
                                                       for each in cluster.nodes))
 
 
-@traits(tier='default')
+@traits(tier='extended')
 def test_a_busy_node_answers_probes_and_feeds_the_watchdog():
     needs_raft('one node is enough')
     port, systemd = free_port(), Listener(f'@synaxis-busy-{os.getpid()}')

@@ -54,10 +54,12 @@ def compare_scenarios(path, proto, skipped):
     assert not wrong, '\n'.join(wrong)
 
 
+@traits(tier='extended')
 def test_stream_commands_in_transactions():
     compare_scenarios(InTransaction, 3, lambda reply: False)
 
 
+@traits(tier='extended')
 def test_stream_commands_in_scripts():
     # A script has an error of its own for a wrong number of arguments.
     compare_scenarios(InScript, 2, lambda reply: str(reply).startswith(('-ERR wrong number of arguments', "-ERR unknown subcommand '")))
@@ -118,6 +120,7 @@ def test_scripts_create_trim_and_delete_streams():
                                   *pipelined(server, 'XRANGE q:events - +; TYPE q:events; EXISTS q')], nodes=3)
 
 
+@traits(tier='extended')
 def test_later_commands_of_a_pipeline_wait_for_the_entries_of_a_large_stream():
     def script(server):
         for i in range(1, 13):
