@@ -220,8 +220,8 @@ static void waiting_in_a_poll_does_not_count(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_further_member_of_a_topic_with_one_partition_joins_in_two_entries,
-                                        begin, end),
+        cmocka_unit_test_setup_teardown(a_further_member_of_a_topic_with_one_partition_joins_in_two_entries, begin,
+                                        end),
         cmocka_unit_test_setup_teardown(an_xadd_wakes_the_worker_that_has_waited_longest, begin, end),
         cmocka_unit_test_setup_teardown(a_publish_wakes_one_connection_of_a_consumer, begin, end),
         cmocka_unit_test_setup_teardown(every_consumer_group_gets_the_message, begin, end),
