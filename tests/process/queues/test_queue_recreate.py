@@ -8,6 +8,7 @@ from traits import traits
 
 TRAITS = traits(pbft=True)
 
+BLOCKING_CONSUME = encode('QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 0)
 QUEUE = """QUEUE.CONSUME T GROUP g CONSUMER c
 QUEUE.JOIN T GROUP g CONSUMER c
 QUEUE.LEAVE T GROUP g CONSUMER c
@@ -121,13 +122,37 @@ def test_deleting_a_topic_wakes_its_blocked_consumers():
         assert there.cmd_reply() == [['s', [['2-1', ['f', 'since']]]]]
 
 
-def test_a_consumer_continues_with_a_recreated_topic():
+def assert_consumer_continues(after_deletion):
+    """after_deletion(here, there, payload) must publish the payload here, and send BLOCKING_CONSUME there."""
     with Cluster(3, sharded=True) as cluster:
         here, there = cluster.nodes[0].client(), cluster.nodes[1].client(timeout=20 * SLOW)
         for i in range(5):
             publish(there, 'jobs', 'before')
             assert len(consume(there, 'jobs')) == 1
             assert retry(here.cmd, 'QUEUE.DELETE', 'jobs') == 'OK'
-            there.send(encode('QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 0))
-            publish(here, 'jobs', f'{i}')
+            after_deletion(here, there, f'{i}')
             assert [message(m)['payload'] for m in there.cmd_reply()] == [f'{i}']
+
+
+def test_a_consumer_continues_with_a_recreated_topic():
+    def after_deletion(here, there, payload):
+        publish(here, 'jobs', payload)
+        there.send(BLOCKING_CONSUME)
+    assert_consumer_continues(after_deletion)
+
+
+def test_a_consumer_recreates_a_topic_that_its_node_knows_to_be_deleted():
+    def after_deletion(here, there, payload):
+        expect_error('NOTOPIC', there.cmd, 'QUEUE.INFO', 'jobs')
+        there.send(BLOCKING_CONSUME)
+        publish(here, 'jobs', payload)
+    assert_consumer_continues(after_deletion)
+
+
+@traits(tier='full')
+def test_a_consumer_that_starts_right_after_the_deletion_continues():
+    """A node that learns of the deletion late can take this consumer for one that was already waiting, and answer NOTOPIC."""
+    def after_deletion(here, there, payload):
+        there.send(BLOCKING_CONSUME)
+        publish(here, 'jobs', payload)
+    assert_consumer_continues(after_deletion)
