@@ -326,7 +326,7 @@ static bool begin(struct four *f, int n)
     struct store_options so = {.node_uuid_seed = (uint64_t)n + 1000000 + FOUR * x->wipes,
                                .self = (node_id_t)n + 1,
                                .node_name = slice_str(x->options.members[n].name),
-                               .groups = 1,
+                               .groups = x->options.groups,
                                .segment_bytes = 1 << 20};
     struct store_location location = embedded_location(&x->files);
     struct buf error = {0};

@@ -1,6 +1,6 @@
-/* A test harness that runs four complete nodes with one group, in virtual time, on PBFT or Raft. Signatures are real,
- * links lose nothing, and disk writes are durable at once. It is meant for tests that script what clients do at each
- * node. The simulator covers random network and disk faults.
+/* A test harness that runs four complete nodes in virtual time, on PBFT or Raft, by default with one group. Signatures
+ * are real, links lose nothing, and disk writes are durable at once. It is meant for tests that script what clients do
+ * at each node. The simulator covers random network and disk faults.
  *
  * Nodes (`n`) and the client connections of each node (`conn`) are numbered from 0 to 3. Time advances only in the
  * start functions, four_run and four_ask. Set the environment variable FOUR_LOG to see the nodes' log lines. */

@@ -61,6 +61,7 @@ test('recorded_levels', executable('test_recorded_levels', 'test_recorded_levels
 test('tenant_rule', executable('test_tenant_rule', 'test_tenant_rule.c', dependencies : [dedup_dep, cmocka_dep]), suite : 'nodes')
 test('time', executable('test_time', 'test_time.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('queue_limits', executable('test_queue_limits', 'test_queue_limits.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
+test('consumer_deletion', executable('test_consumer_deletion', 'test_consumer_deletion.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('forced_cancel', executable('test_forced_cancel', 'test_forced_cancel.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('queues_bft', executable('test_queues_bft', 'test_queues_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('transactions_bft', executable('test_transactions_bft', 'test_transactions_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

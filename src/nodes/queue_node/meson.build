@@ -125,6 +125,7 @@ service_files += files(
   'doors/queue_console.c',
   'doors/queue_consume.c',
   'doors/queue_consume_claims.c',
+  'doors/queue_consume_deletion.c',
   'doors/queue_consume_repeats.c',
   'doors/queue_deferred_call.c',
   'doors/queue_fence_rounds.c',

@@ -4,6 +4,7 @@ import re
 from harness import SLOW, Cluster, blocked, expect_error, retry, wait_for
 from queue_help import consume, message, publish
 from resp import RespError, encode
+from support.blocking import confirm_topic
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -104,6 +105,7 @@ def test_deleting_a_topic_wakes_its_blocked_consumers():
         def deleted_while(topic, *words):
             there.send(encode(*words))
             wait_for('it to wait', lambda: blocked(cluster.nodes[1]) > 0)
+            confirm_topic([cluster.nodes[1]], topic)
             assert retry(here.cmd, 'QUEUE.DELETE', topic) == 'OK'
 
         for _ in range(2):  # In the second round, the node already knows that this consumer has no messages ready.
@@ -149,9 +151,7 @@ def test_a_consumer_recreates_a_topic_that_its_node_knows_to_be_deleted():
     assert_consumer_continues(after_deletion)
 
 
-@traits(tier='full')
 def test_a_consumer_that_starts_right_after_the_deletion_continues():
-    """A node that learns of the deletion late can take this consumer for one that was already waiting, and answer NOTOPIC."""
     def after_deletion(here, there, payload):
         there.send(BLOCKING_CONSUME)
         publish(here, 'jobs', payload)

@@ -8,6 +8,7 @@ import signal
 from harness import Cluster, blocked, expect_error, needs_raft, retry, wait_for, wait_raised
 from queue_help import ack, consume, lag, members, message, nothing, publish, spread
 from resp import as_map, encode
+from support.blocking import confirm_topic
 from traits import traits
 
 TRAITS = traits(tier='full')
@@ -164,6 +165,7 @@ def test_watches_follow_the_assignment_and_end_with_the_topic():
         retry(publisher.cmd, 'QUEUE.LEAVE', 't', 'GROUP', 'g', 'CONSUMER', 'other')
         every_partition_wakes(publisher, consumer, 4 * GROUPS)
         wait_blocked(cluster, 1)
+        confirm_topic(cluster.nodes, 't')
         retry(publisher.cmd, 'QUEUE.DELETE', 't')
         expect_error('NOTOPIC', consumer.cmd_reply)
 

@@ -9,6 +9,7 @@ from harness import BINARY, Cluster, cluster_version, expect_error, needs_one_pr
 from openapi import Checked, load
 from queue_help import spread
 from resp import as_map, encode
+from support.blocking import confirm_topic
 from support.upgrades import replace_all
 from traits import traits
 
@@ -111,6 +112,7 @@ def test_waiting_workers_time_out_and_learn_of_a_deletion():
     with topic() as (cluster, client):
         workers = idle_workers(cluster, 90)
         assert consume(client, 'late', 'SHARED', 'BLOCK', 20) == []
+        confirm_topic(cluster.nodes, 'jobs')
         retry(client.cmd, 'QUEUE.DELETE', 'jobs')
         for worker in workers:
             expect_error('NOTOPIC', worker.cmd_reply)

@@ -2,7 +2,7 @@
 import contextlib
 import re
 
-from harness import Cluster, wait_for, wait_raised
+from harness import Cluster, retry, wait_for, wait_raised
 
 
 @contextlib.contextmanager
@@ -24,3 +24,10 @@ def wait_blocked(node, count):
 def waits(client, who):
     """Returns whether CLIENT LIST shows the client with ID `who` as blocked."""
     return re.search(r' flags=\S*b', client.cmd('CLIENT', 'LIST', 'ID', who))
+
+
+def confirm_topic(nodes, topic):
+    """Makes each node read the topic's row, so that its blocked consumers count as older than a deletion that follows."""
+    for node in nodes:
+        with node.client() as client:
+            retry(client.cmd, 'QUEUE.INFO', topic)

@@ -293,6 +293,9 @@ static void join_done(struct node *n, struct request *r, struct reply a)
         uint8_t code = all;
         ok = ok && take_joined(n, m, &rd, &code);
         m->join_sent_ms = ok && code == TOPIC_DONE ? j->sent_ms : m->join_sent_ms;
+        if (ok && code == TOPIC_DONE) {
+            topic_note_found(m->topic, r);
+        }
         m->force_join = m->force_join && (j->renew || !ok || code != TOPIC_DONE);
         error = ok || all != TOPIC_DONE ? error : reply_malformed().bytes;
         join_answer(n, m, code, before, error, reader_u8(&states), as_of);

@@ -70,7 +70,7 @@ void consume_topic_gone(struct node *n, struct consume *x)
             behind->busy++;
         }
         if (x->state != CONSUME_ENDED) {
-            x->deferred->topic_gone = x->waited_there;
+            x->deferred->topic_gone = consume_saw_topic(n, x);
             deferred_call_restart(n, consume_take_call(n, x));
         }
         consume_leave(n, x);
@@ -89,6 +89,7 @@ void consume_leave(struct node *n, struct consume *x)
 void consume_wake_at(struct node *n, struct consume *x, uint64_t at_ms)
 {
     at_ms = !x->over && x->until_ms < at_ms ? x->until_ms : at_ms;
+    at_ms = x->confirm_ms < at_ms ? x->confirm_ms : at_ms;
     if (at_ms != UINT64_MAX) {
         wheel_set(&queue_doors(n)->consume_wheel, &x->timer, at_ms);
     }
@@ -118,6 +119,8 @@ struct consume *consume_new(struct call *c, struct local_member *m, const struct
     *x = (struct consume){.conn = c->conn->id, .slot = c->slot, .member = m, .topic = m->topic, .topic_id = m->topic_id, .o = *o,
                           .began_ms = c->began_ms != 0 ? c->began_ms : n->now_ms, .state = CONSUME_JOINING, .deferred = deferred_call_new(c)};
     x->until_ms = o->block && o->block_ms > 0 ? x->began_ms + o->block_ms : UINT64_MAX;
+    x->first_seq = n->next_seq;
+    x->confirm_ms = UINT64_MAX;
     timer_init(&x->timer);
     list_init(&x->of_offers);
     buf_append_slice(&x->group, local_member_group(m));
@@ -198,7 +201,6 @@ void consumes_topic_gone(struct node *n, struct local_member *m)
     struct list left;
     list_replace(&m->consumes, &left);
     for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
-        x->waited_there |= x->state == CONSUME_WAITING;
         consume_topic_gone(n, x);
         consume_leave(n, x);
     }
@@ -209,6 +211,7 @@ static void consume_due(struct node *n, struct consume *x)
     bool ends = !x->over && n->now_ms >= x->until_ms;
     x->over |= ends; /* A command that has not looked for messages yet still does so once. */
     x->busy++;
+    consume_confirm_topic(n, x);
     consume_wake_at(n, x, UINT64_MAX);
     if (x->state == CONSUME_FOLLOWING && x->ahead == NULL && !repeats_await_reader(n, x)) {
         x->state = CONSUME_RETRY;

@@ -36,7 +36,9 @@ struct consume {
     struct consume_options o;
     uint64_t began_ms, until_ms;
     struct deferred_call *deferred;   /* owned: its topic may have been deleted, and made again */
-    bool waited_there;        /* its topic was there after it had begun */
+    bool waited_there;        /* One of its claims has found its topic. */
+    uint64_t first_seq;       /* Requests from this sequence number on were sent after it began. */
+    uint64_t confirm_ms;      /* When consume_confirm_topic() is due, or UINT64_MAX. */
     uint32_t tried;
     uint32_t offers_tried;     /* The number of claims that have followed an offer instead of the rotation. */
     uint32_t first;            /* of the groups that are asked, in turn */
@@ -76,6 +78,14 @@ void consume_claim_at(struct node *n, struct consume *x, uint32_t group, bool wa
 void consume_send_next(struct node *n, struct consume *x);
 /* Withdraws the command's claim. It still takes the claim's messages, but ignores any other reply. */
 void consume_withdraw(struct node *n, struct consume *x);
+
+/* queue_consume_deletion.c */
+/* Returns true if the topic is known to have existed after the command began. */
+bool consume_saw_topic(const struct node *n, const struct consume *x);
+/* Sets the timer of a waiting command for consume_confirm_topic(), unless it has seen its topic. */
+void consume_plan_confirmation(struct node *n, struct consume *x);
+/* Reads the topic's row if that is due and the command has no other way to see its topic. */
+void consume_confirm_topic(struct node *n, struct consume *x);
 
 /* queue_consume_repeats.c */
 /* Handles a QUEUE.CONSUME without BLOCK if it repeats the unanswered command before it. Returns false otherwise. */

@@ -90,6 +90,7 @@ struct topic_ref {
     uint32_t held;              /* by whoever keeps a pointer to it beyond the turn ... */
     uint64_t named_in;          /* ... in which it was last asked for */
     struct list all;            /* doors.topics_all */
+    uint64_t found_seq;         /* The sequence number of the latest request for which the directory had the topic. */
     bool refreshing;
     struct list put_off;        /* calls that wait for the row */
     struct buf error;           /* why it could not be had; RESP */
@@ -146,6 +147,8 @@ void topic_invalidate(struct topic_ref *t, uint64_t id);          /* a group did
 void topic_refresh(struct node *n, struct topic_ref *t);     /* a group did not know it: asks for its row beside what goes on */
 /* Takes group 0's answer about its row. False: there is no such topic. */
 bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result);
+/* Records that the directory had the topic when it answered `r` (queue_consume_deletion.c). */
+void topic_note_found(struct topic_ref *t, const struct request *r);
 struct topic_config topic_defaults(const struct node *n);
 uint32_t topic_partition_of(struct node *n, struct topic_ref *t, const slice_t *key, slice_t dedup);
 void queue_topics_fini(struct queue_doors *d);

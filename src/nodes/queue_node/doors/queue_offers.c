@@ -92,7 +92,6 @@ void offers_leave(struct node *n, struct local_member *m)
     list_each (it, &m->consumes) {
         struct consume *x = CONTAINER_OF(it, struct consume, of_member);
         if (x->state == CONSUME_WAITING || x->state == CONSUME_SURVEYING || x->next.is_due) {
-            x->waited_there |= x->state == CONSUME_WAITING;
             consume_withdraw(n, x);
             offers_dequeue(n, x);
             x->state = CONSUME_JOINING;
@@ -189,13 +188,6 @@ void offer_delivered(const struct node *n, struct offer *offer, uint64_t timesta
 
 /* --- Watches */
 
-static void mark_topic_deleted(struct list *consumes)
-{
-    list_each (it, consumes) {
-        CONTAINER_OF(it, struct consume, of_offers)->waited_there = true;
-    }
-}
-
 static void watch_done(struct node *n, struct request *r, struct reply a)
 {
     struct offer *offer = (struct offer *)(uintptr_t)r->arg;
@@ -208,13 +200,6 @@ static void watch_done(struct node *n, struct request *r, struct reply a)
     offer->is_probed = false;
     offer->watch_ms = n->now_ms + (offer->is_reachable ? 0 : RETRY_MS);
     offer->asked_ms = offer->n_claims > 0 && offer->known.level > 0 ? n->now_ms : 0;
-    if (offer->is_reachable && offer->has_topic && !row.has_topic) {
-        mark_topic_deleted(&offer->offers->idle);
-        for (uint32_t i = 0; i < offer->offers->n_groups; i++) {
-            mark_topic_deleted(&offer->offers->groups[i].claims);
-        }
-    }
-    offer->has_topic = offer->is_reachable ? row.has_topic : offer->has_topic;
     offers_changed(n, offer->offers);
 }
 

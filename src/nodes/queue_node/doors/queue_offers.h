@@ -16,7 +16,6 @@ struct offer {
     uint32_t group;
     struct queue_offer known; /* empty unless `is_reachable` */
     bool is_reachable;
-    bool has_topic;
     bool is_probed;             /* The pending watch asks for an immediate reply. */
     uint64_t watch;             /* the pending watch, or 0 */
     uint64_t watch_ms;          /* when the watch was sent; without one, when it may be sent */

@@ -382,8 +382,8 @@ static void done_refresh(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     t->refreshing = false;
-    if (a.kind == REPLY_RESULT) {
-        topic_take_row(n, t, a.bytes);
+    if (a.kind == REPLY_RESULT && topic_take_row(n, t, a.bytes)) {
+        topic_note_found(t, r);
     }
     topic_release(queue_doors(n), t);
 }
@@ -394,7 +394,9 @@ static void done_fresh(struct node *n, struct request *r, struct reply a)
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     struct deferred_call *k = (struct deferred_call *)(uintptr_t)r->arg2;
     if (a.kind == REPLY_RESULT) {
-        topic_take_row(n, t, a.bytes);
+        if (topic_take_row(n, t, a.bytes)) {
+            topic_note_found(t, r);
+        }
         parked_call_run(n, &k->call);
     } else {
         parked_call_reply(n, &k->call, a.bytes);

@@ -133,7 +133,7 @@ ROW_CODEC(assignment_row_put, assignment_row_get, assignment_row, ASSIGNMENT_ROW
 struct offer_row {
     struct reply_head head;
     struct queue_offer offer;
-    bool has_topic;
+    bool has_topic; /* Only nodes of release 0.10.0 use it. */
 };
 #define OFFER_ROW(F, o) \
     F(u8, o->head.code) F(u32, o->head.count) F(u8, o->offer.level) F(u32, o->offer.messages) F(u8, o->has_topic)
