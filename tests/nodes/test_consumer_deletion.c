@@ -6,11 +6,12 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
 
-enum { GROUPS = 3, ADMIN = 0, CONSUMER = 1 };
+enum { GROUPS = 3, ADMIN = 0, CONSUMER = 1, SHORT_TIMEOUT_MS = 60 };
 
 #define CONSUME "QUEUE.CONSUME t GROUP g CONSUMER c"
 
@@ -23,6 +24,12 @@ static void use_several_groups(int n, struct node_options *options)
 {
     (void)n;
     options->groups = GROUPS;
+}
+
+static void use_short_timeout(int n, struct node_options *options)
+{
+    (void)n;
+    options->request_timeout_ms = SHORT_TIMEOUT_MS;
 }
 
 static bool leads(const struct node *n)
@@ -67,12 +74,12 @@ static void check_earlier_consumer_fails(struct trial t)
     four_stop(t.f);
 }
 
-static void check_later_consumer_continues(struct trial t)
+static void check_later_consumer_continues(struct trial t, uint64_t delay_ms)
 {
     hold_news(&t, true);
     assert_string_equal(four_ask(t.f, t.other, ADMIN, "QUEUE.DELETE t"), "+OK\r\n");
     four_send(t.f, t.door, CONSUMER, CONSUME " BLOCK 0");
-    four_run(t.f, 50);
+    four_run(t.f, delay_ms);
     hold_news(&t, false);
     four_run(t.f, 500);
     assert_string_equal(four_take(t.f, t.door, CONSUMER), "");
@@ -91,23 +98,42 @@ static void an_earlier_consumer_fails(void **state)
     check_earlier_consumer_fails(begin(four_start()));
 }
 
+/* After two deliveries from one Raft group, the consumer waits there with a claim, which the deletion may move. */
+static void an_earlier_consumer_fails_wherever_its_claim_waits(void **state)
+{
+    (void)state;
+    for (int key = 0; key < 2 * GROUPS; key++) {
+        struct trial t = begin(four_start_raft_with(use_several_groups));
+        char publish[64];
+        snprintf(publish, sizeof publish, "QUEUE.PUBLISH t job KEY %d", key);
+        for (int i = 0; i < 2; i++) {
+            four_ask(t.f, t.other, ADMIN, publish);
+            four_run(t.f, 20);
+            assert_non_null(strstr(four_ask(t.f, t.door, CONSUMER, CONSUME " BLOCK 0"), "job"));
+        }
+        check_earlier_consumer_fails(t);
+    }
+}
+
 static void a_later_consumer_continues_although_its_node_hears_late(void **state)
 {
     (void)state;
-    check_later_consumer_continues(begin(four_start_raft()));
-    check_later_consumer_continues(begin(four_start_raft_with(use_several_groups)));
+    check_later_consumer_continues(begin(four_start_raft()), 50);
+    check_later_consumer_continues(begin(four_start_raft_with(use_several_groups)), 50);
+    check_later_consumer_continues(begin(four_start_raft_with(use_short_timeout)), 2 * SHORT_TIMEOUT_MS);
 }
 
 static void a_later_consumer_continues_although_its_pbft_replica_lags(void **state)
 {
     (void)state;
-    check_later_consumer_continues(begin(four_start()));
+    check_later_consumer_continues(begin(four_start()), 50);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_earlier_consumer_fails),
+        cmocka_unit_test(an_earlier_consumer_fails_wherever_its_claim_waits),
         cmocka_unit_test(a_later_consumer_continues_although_its_node_hears_late),
         cmocka_unit_test(a_later_consumer_continues_although_its_pbft_replica_lags),
     };

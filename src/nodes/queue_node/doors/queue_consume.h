@@ -36,7 +36,8 @@ struct consume {
     struct consume_options o;
     uint64_t began_ms, until_ms;
     struct deferred_call *deferred;   /* owned: its topic may have been deleted, and made again */
-    bool waited_there;        /* One of its claims has found its topic. */
+    bool waited_there;        /* Its claim was waiting at a replica when that dropped the topic. */
+    uint64_t no_topic_ms;     /* Since when its claims have not found the topic, or 0. */
     uint64_t first_seq;       /* Requests from this sequence number on were sent after it began. */
     uint64_t confirm_ms;      /* When consume_confirm_topic() is due, or UINT64_MAX. */
     uint32_t tried;
@@ -63,7 +64,7 @@ void consume_reply_nothing(struct node *n, struct consume *x);
 /* Ends the command without a reply, and returns its call. The caller must run that again, or free it. */
 struct deferred_call *consume_take_call(struct node *n, struct consume *x);
 void consume_topic_gone(struct node *n, struct consume *x);            /* its call is run again instead of a reply */
-/* Sets the command's timer to `at_ms`, or to its timeout if that comes first. */
+/* Sets the command's timer to `at_ms`, or to its timeout or x->confirm_ms if one of those comes first. */
 void consume_wake_at(struct node *n, struct consume *x, uint64_t at_ms);
 
 /* queue_consume_claims.c */
@@ -80,11 +81,11 @@ void consume_send_next(struct node *n, struct consume *x);
 void consume_withdraw(struct node *n, struct consume *x);
 
 /* queue_consume_deletion.c */
+/* A blocking command reads its topic's row after this time. Most waits at a busy topic are shorter, and cost no read. */
+enum { CONFIRM_MS = 10 };
 /* Returns true if the topic is known to have existed after the command began. */
 bool consume_saw_topic(const struct node *n, const struct consume *x);
-/* Sets the timer of a waiting command for consume_confirm_topic(), unless it has seen its topic. */
-void consume_plan_confirmation(struct node *n, struct consume *x);
-/* Reads the topic's row if that is due and the command has no other way to see its topic. */
+/* Reads the topic's row if that is due and the command has not seen its topic yet. */
 void consume_confirm_topic(struct node *n, struct consume *x);
 
 /* queue_consume_repeats.c */

@@ -273,8 +273,9 @@ void consume_start(struct node *n, struct consume *x)
 static void claim_no_topic(struct node *n, struct consume *x, bool was_there)
 {
     x->waited_there |= was_there;
+    x->no_topic_ms = x->no_topic_ms != 0 ? x->no_topic_ms : n->now_ms;
     topic_refresh(n, x->topic);
-    if (busy_waited_ms(n, x->began_ms) < n->opt.request_timeout_ms || x->waited_there) {
+    if (busy_waited_ms(n, x->no_topic_ms) < n->opt.request_timeout_ms || x->waited_there) {
         x->state = CONSUME_RETRY;
         consume_wake_at(n, x, n->now_ms + RETRY_TOPIC_MS);
         return;
@@ -288,7 +289,6 @@ static void claim_no_topic(struct node *n, struct consume *x, bool was_there)
 /* What a claim that brought no messages means for its consume. r: what follows the code. */
 static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, struct reader *r)
 {
-    x->waited_there |= code == QUEUE_DONE;
     if (code == QUEUE_NO_GROUP && !x->topic->config.stream) { /* QUEUE.FORGET has removed its consumer group. */
         x->state = CONSUME_JOINING;
         x->member->force_join = x->member->subscription.is_missing = true;
@@ -313,6 +313,7 @@ static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, 
     } else if (code != QUEUE_DONE) {
         claim_no_topic(n, x, reader_left(r) > 0);
     } else {
+        x->no_topic_ms = x->state == CONSUME_WAITING ? 0 : x->no_topic_ms;
         (x->state == CONSUME_WAITING ? waiting_found_nothing : try_next)(n, x);
     }
 }

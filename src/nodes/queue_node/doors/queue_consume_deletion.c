@@ -2,31 +2,30 @@
  * has consumers"). Only the reply to a request that was sent after the command began can prove that. */
 #include "nodes/queue_node/doors/queue_consume.h"
 
-/* Most waits at a busy topic are shorter than this, so they cost no read. */
-enum { CONFIRM_MS = 10 };
+/* While the directory has no leader, more reads than this would hold up the clients of other Raft groups. */
+enum { CONFIRMATIONS_MAX = 256 };
 
 void topic_note_found(struct topic_ref *t, const struct request *r)
 {
     t->found_seq = r->seq > t->found_seq ? r->seq : t->found_seq;
 }
 
-/* Under PBFT a claim waits at the node's own replica, which may still have a topic whose deletion was acknowledged. */
-static bool trusts_claims(const struct node *n, const struct consume *x)
-{
-    return x->o.view == VIEW_STREAM || !consensus_is_bft(n->opt.protocol);
-}
-
 bool consume_saw_topic(const struct node *n, const struct consume *x)
 {
-    return (x->waited_there && trusts_claims(n, x)) || (x->o.block && x->topic->found_seq >= x->first_seq);
+    /* Under PBFT a claim waits at the node's own replica, which may still have a topic that others have deleted. */
+    bool by_claim = x->waited_there && !consensus_is_bft(n->opt.protocol);
+    return by_claim || (x->o.block && x->topic->found_seq >= x->first_seq);
 }
 
-void consume_plan_confirmation(struct node *n, struct consume *x)
+static void confirmation_done(struct node *n, struct request *r, struct reply a)
 {
-    if (x->confirm_ms == UINT64_MAX && x->o.view == VIEW_QUEUE && !consume_saw_topic(n, x)) {
-        x->confirm_ms = n->now_ms + CONFIRM_MS;
-        consume_wake_at(n, x, UINT64_MAX);
+    struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
+    t->is_confirming = false;
+    queue_doors(n)->confirmations--;
+    if (a.kind == REPLY_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_DONE) {
+        topic_note_found(t, r);
     }
+    topic_release(queue_doors(n), t);
 }
 
 void consume_confirm_topic(struct node *n, struct consume *x)
@@ -34,11 +33,15 @@ void consume_confirm_topic(struct node *n, struct consume *x)
     if (n->now_ms < x->confirm_ms) {
         return;
     }
-    bool claim_will_tell = x->claim != 0 && x->abandon_ms == 0 && trusts_claims(n, x);
-    x->confirm_ms = UINT64_MAX;
-    if (!claim_will_tell && !consume_saw_topic(n, x)) {
-        /* A read that is already under way may be older than the command, so it checks again, ever less often. */
-        x->confirm_ms = n->now_ms + CONFIRM_MS + (n->now_ms - x->began_ms) / 4;
-        topic_refresh(n, x->topic);
+    if (consume_saw_topic(n, x)) {
+        x->confirm_ms = UINT64_MAX;
+        return;
+    }
+    /* A read that is already under way may be older than the command, so it checks again, ever less often. */
+    x->confirm_ms = n->now_ms + CONFIRM_MS + (n->now_ms - x->began_ms) / 4;
+    if (!x->topic->is_confirming && queue_doors(n)->confirmations < CONFIRMATIONS_MAX) {
+        queue_doors(n)->confirmations++;
+        x->topic->is_confirming = true;
+        request_submit(n, topic_row_request(n, x->topic, confirmation_done));
     }
 }

@@ -33,6 +33,7 @@ struct queue_doors {
     uint64_t topics_bytes;     /* their memory */
     struct list put_off;       /* calls that are run again at a time */
     struct list put_off_fresh; /* calls that wait for a row of their own */
+    uint32_t confirmations;    /* The number of topics with is_confirming. */
     uint64_t topics_replaced;  /* how often a known name has got another topic's ID */
     struct list id_checks;     /* id_checks.c: the batches that have not been submitted */
     struct list writes_ready, writes_paused, writes_in_flight, open_batches; /* write_queue.c, as are the next three */
@@ -91,6 +92,7 @@ struct topic_ref {
     uint64_t named_in;          /* ... in which it was last asked for */
     struct list all;            /* doors.topics_all */
     uint64_t found_seq;         /* The sequence number of the latest request for which the directory had the topic. */
+    bool is_confirming;         /* A read for consume_confirm_topic() is under way. */
     bool refreshing;
     struct list put_off;        /* calls that wait for the row */
     struct buf error;           /* why it could not be had; RESP */
@@ -147,6 +149,8 @@ void topic_invalidate(struct topic_ref *t, uint64_t id);          /* a group did
 void topic_refresh(struct node *n, struct topic_ref *t);     /* a group did not know it: asks for its row beside what goes on */
 /* Takes group 0's answer about its row. False: there is no such topic. */
 bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result);
+/* Builds a read of the topic's row, with the topic in r->arg. `done` must release the topic. */
+struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done);
 /* Records that the directory had the topic when it answered `r` (queue_consume_deletion.c). */
 void topic_note_found(struct topic_ref *t, const struct request *r);
 struct topic_config topic_defaults(const struct node *n);

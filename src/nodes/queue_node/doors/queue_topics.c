@@ -382,8 +382,8 @@ static void done_refresh(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     t->refreshing = false;
-    if (a.kind == REPLY_RESULT && topic_take_row(n, t, a.bytes)) {
-        topic_note_found(t, r);
+    if (a.kind == REPLY_RESULT) {
+        topic_take_row(n, t, a.bytes);
     }
     topic_release(queue_doors(n), t);
 }
@@ -404,7 +404,7 @@ static void done_fresh(struct node *n, struct request *r, struct reply a)
     topic_release(queue_doors(n), t);
 }
 
-static struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done)
+struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done)
 {
     return row_request(n, t, topic_is_key(t) || t->only_stream ? QQ_STREAM : QQ_TOPIC, done);
 }

@@ -14,7 +14,6 @@ void waiting_begin(struct node *n, struct consume *x)
 {
     struct offers *offers = offers_of(n, x->member);
     x->state = CONSUME_WAITING;
-    consume_plan_confirmation(n, x);
     if (offers != NULL) {
         consume_withdraw(n, x);
         list_push_back(&offers->idle, &x->of_offers);
