@@ -150,6 +150,44 @@ static void test_a_partition_full_of_delayed_messages_reports_a_stale_receipt(vo
     buf_fini(&why);
 }
 
+/* Starts an operation that publishes one message with a fencing token. */
+static void put_fenced_publish(uint64_t token)
+{
+    world_begin(&w, QUEUE_OP_PUBLISH);
+    queue_put_publish(&w.op, 1);
+    queue_put_item(&w.op, &(struct publish_item){.topic = WORLD_TOPIC,
+                                                 .trim_maxlen = UINT64_MAX,
+                                                 .body = SLICE_LIT("x"),
+                                                 .guard = SLICE_LIT("lock"),
+                                                 .token = token});
+}
+
+static void test_a_stale_receipt_is_reported_before_an_old_token(void **state)
+{
+    (void)state;
+    queue_sm_set_version(w.sm, FEATURE_LATE_ACKS);
+    world_open(&w, 1, &(struct topic_config){.partitions = 1}, 1);
+    put_fenced_publish(9);
+    world_apply(&w);
+    assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+    struct receipt receipt = w.got[0].receipt;
+    struct buf all = {0}, why = {0};
+    put_fenced_publish(8);
+    queue_txn_add(&all, buf_slice(&w.op));
+    world_begin(&w, QUEUE_OP_SETTLE);
+    queue_put_settle(&w.op, WORLD_TOPIC, SLICE_LIT("g"), 1);
+    queue_put_settle_item(&w.op, &(struct settle_item){.kind = SETTLE_ACK, .receipt = receipt});
+    queue_txn_add(&all, buf_slice(&w.op));
+    assert_false(queue_sm_validate(w.sm, buf_slice(&all), &why));
+    assert_memory_equal(why.ptr, "-FENCED ", 8);
+    world_ack(&w, "g", receipt);
+    buf_clear(&why);
+    assert_false(queue_sm_validate(w.sm, buf_slice(&all), &why));
+    assert_memory_equal(why.ptr, "-STALERECEIPT ", 14);
+    buf_fini(&why);
+    buf_fini(&all);
+}
+
 static void test_failed_messages_stop_deliveries_only_in_an_exhausted_database(void **state)
 {
     (void)state;
@@ -251,6 +289,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_full_database_reports_a_stale_receipt, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_partition_full_of_delayed_messages_reports_a_stale_receipt, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(test_a_stale_receipt_is_reported_before_an_old_token, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_failed_messages_stop_deliveries_only_in_an_exhausted_database, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_an_exhausted_database_gets_a_bounded_number_of_consumers, set_up,
