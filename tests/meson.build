@@ -3,7 +3,7 @@ subdir('legacy')
 subdir('client')
 
 # Each folder of src has its folder of tests; a new test is a new file and a line in that folder's meson.build.
-# A test that takes more than about 2.5 s of CPU time gets 'slow' as its second suite, which moves it to ./test --extended.
+# tools/testing/unit_tiers.csv moves the tests that take over a second out of ./test.
 cmocka_dep = dependency('cmocka', required : get_option('tests'))
 hiredis_test_dep = dependency('hiredis', required : get_option('tests'))
 msgpackc_dep = dependency('msgpack-c', 'msgpack', required : get_option('tests'))

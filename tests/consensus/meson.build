@@ -14,12 +14,12 @@ test('raft_resend', executable('test_raft_resend', 'test_raft_resend.c', depende
 test('raft_transcripts', executable('test_raft_transcripts', 'test_raft_transcripts.c', dependencies : raft_cluster_dep),
   args : [raft_transcripts], suite : 'consensus')
 test('raft_random', executable('test_raft_random', 'test_raft_random.c', dependencies : raft_cluster_dep),
-  suite : ['consensus', 'slow'], timeout : 120)
+  suite : 'consensus', timeout : 120)
 if get_option('mutants')
   test('raft_mutants', executable('test_raft_mutants', 'test_raft_mutants.c', dependencies : raft_cluster_dep),
     args : [raft_transcripts], suite : 'consensus', timeout : 300)
 endif
 
-test('toy consensus', executable('test_toy', 'test_toy.c', 'toy.c', dependencies : [sim_dep, cmocka_dep]), suite : ['consensus', 'slow'], timeout : 120)
+test('toy consensus', executable('test_toy', 'test_toy.c', 'toy.c', dependencies : [sim_dep, cmocka_dep]), suite : 'consensus', timeout : 120)
 
 subdir('pbft')

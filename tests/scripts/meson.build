@@ -1,7 +1,7 @@
 fake_host = static_library('fake_host', 'fake_host.c', dependencies : scripts_dep, include_directories : include_directories('..'))
 fake_host_dep = declare_dependency(link_with : fake_host, dependencies : scripts_dep, include_directories : include_directories('..'))
 test('scripts', executable('test_scripts', 'test_scripts.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
-test('scripts_bounds', executable('test_bounds', 'test_bounds.c', dependencies : [fake_host_dep, cmocka_dep]), suite : ['scripts', 'slow'], env : unfilled, timeout : 120)
+test('scripts_bounds', executable('test_bounds', 'test_bounds.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled, timeout : 120)
 test('scripts_determinism', executable('test_determinism', 'test_determinism.c', dependencies : [fake_host_dep, cmocka_dep, threads_dep]), suite : 'scripts', env : unfilled, timeout : 120)
 test('scripts_calls', executable('test_script_calls', 'test_script_calls.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts')
 test('scripts_arena', executable('test_arena', 'test_arena.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)

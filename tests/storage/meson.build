@@ -3,7 +3,7 @@ storage_fixture = static_library('storage_fixture', 'backlog_fixture.c', 'fixtur
 foreach t : ['backlog', 'backlog_crash', 'crash', 'log_read', 'drop_replica', 'held_snapshots', 'segment_allocation', 'segment_growth', 'notes', 'snapshot', 'store']
   test('store ' + t, executable('test_store_' + t, 'test_' + t + '.c', link_with : storage_fixture,
     include_directories : src_inc, dependencies : [storage_dep, cmocka_dep]), timeout : 120,
-    suite : t in ['backlog_crash', 'crash'] ? ['storage', 'slow'] : 'storage',
+    suite : 'storage',
     env : t in ['backlog_crash', 'crash', 'snapshot'] ? unfilled : {})
 endforeach
 
@@ -20,6 +20,6 @@ if is_variable('io_store_dep')
   redis_server = static_library('redis_server', 'redis_server.c', include_directories : src_inc, dependencies : [io_store_dep])
   foreach t : ['conformance', 'redis']
     test('store ' + t, executable('test_store_' + t, 'test_' + t + '.c', link_with : [storage_fixture, redis_server],
-      include_directories : src_inc, dependencies : [io_store_dep, cmocka_dep]), suite : t == 'redis' ? ['storage', 'slow'] : 'storage', timeout : 120)
+      include_directories : src_inc, dependencies : [io_store_dep, cmocka_dep]), suite : 'storage', timeout : 120)
   endforeach
 endif

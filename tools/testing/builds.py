@@ -15,7 +15,7 @@ NINJA_PROGRESS = re.compile(r'\[(\d+)/\d+\] ')
 
 @dataclass(frozen=True)
 class UnitTest:
-    """A test() of a meson.build file. The first suite is its subject; further suites are marks such as 'slow'."""
+    """A test() of a meson.build file. The first suite is its subject."""
     name: str
     suites: tuple[str, ...]
     command: tuple[str, ...]

@@ -229,7 +229,7 @@ class RerunCommands(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             pathlib.Path(folder, 'meson.build').write_text(
                 "project('p')\nsh = find_program('sh')\ntest('map', sh, args : ['-c', 'true'], suite : 'utils')\n"
-                "test('map walk', sh, args : ['-c', 'echo lost a key; false'], suite : ['utils', 'slow'])\n", encoding='utf-8')
+                "test('map walk', sh, args : ['-c', 'echo lost a key; false'], suite : 'utils')\n", encoding='utf-8')
             build = builds.Build(os.path.join(folder, 'build'), ())
             self.assertEqual(Shell().run(['meson', 'setup', build.folder, folder])[0], 0)
             shell, outcomes = Shell(background=True), []

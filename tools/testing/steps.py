@@ -2,6 +2,8 @@
 
 tiers.py says which steps belong to which tier.
 """
+import csv
+import functools
 import json
 import os
 import pathlib
@@ -170,26 +172,35 @@ class Lint(Step):
         return self.conclude(Result(int(code == 0), failures, re.findall(r'^lint: (.* left out.*)', output, re.M)), code, output)
 
 
+@functools.cache
+def unit_tiers() -> dict[str, dict[str, str]]:
+    """Returns the rows of the unit tests that ./test omits, by name."""
+    with pathlib.Path(__file__).with_name('unit_tiers.csv').open(encoding='utf-8') as stream:
+        return {row['name']: row for row in csv.DictReader(stream)}
+
+
 @dataclass(frozen=True)
 class Unit(Step):
     """Meson's tests, which are named SUITE/TEST. `slow` multiplies their timeouts."""
-    # True selects the tests of the suite 'slow', False the others, and None all of them.
-    in_slow_suite: bool | None = None
+    # The step has only the tests of this tier in unit_tiers.csv, or those of all tiers if it is empty.
+    tier: str = ''
+    # If this is set, the step omits the tests that unit_tiers.csv calls too slow for a quick run under the sanitizers.
+    sanitized_only: bool = False
     # The step has only the tests whose names begin with a match of this pattern.
     matching: str = ''
-    # The tests with these names are in the step, or are not, whatever the two rules above say.
-    including: tuple[str, ...] = ()
-    excluding: tuple[str, ...] = ()
     # A timeout only ends a test that hangs, so it is generous enough for a busy machine.
     slow: int = 8
     env: Mapping[str, str] = field(default_factory=dict)
 
+    def selects(self, name: str) -> bool:
+        row = unit_tiers().get(name, {'tier': 'default', 'sanitized': 'yes'})
+        return (self.tier in ('', row['tier']) and (row['sanitized'] == 'yes' or not self.sanitized_only)
+                and re.match(self.matching, name) is not None and (not self.only or name in self.only))
+
     def selected(self) -> dict[str, UnitTest]:
         assert self.build is not None
         tests = {f'{test.suites[0]}/{test.name}': test for test in self.build.unit_tests()}
-        names = {name for name, test in tests.items() if self.in_slow_suite in (None, 'slow' in test.suites) and re.match(self.matching, name)}
-        names = names.union(self.including).difference(self.excluding)
-        return {name: test for name, test in tests.items() if name in names and (not self.only or name in self.only)}
+        return {name: test for name, test in tests.items() if self.selects(name)}
 
     def tests(self) -> list[str]:
         return list(self.selected())

@@ -1,5 +1,4 @@
 """The steps of each tier of ./test. steps.py implements the kinds of step."""
-import pathlib
 import subprocess
 import zlib
 from dataclasses import replace
@@ -93,10 +92,7 @@ SEED_PARTS, ADVERSARY_PARTS, ASAN_PARTS, TSAN_PARTS = 10, 4, 2, 6
 # A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
 FUZZ_SECONDS, FUZZ_PARTS = 600, 8
 
-LONGER_UNITS = tuple(line for line in pathlib.Path(ROOT, 'tools/testing/longer_units.txt').read_text('utf-8').splitlines() if not line.startswith('#'))
-# Only --full runs the other slow unit tests, and sanitizes the other fast ones.
-SLOW_UNITS_IN_CI = (r'queue/|nodes/(doors|pauses|service_layout|successor|time|two_voters)|'
-                    r'nodes/.*(pipeline|pop|queue|stream|block|consum|wait|publish)')
+# Only --full sanitizes the other unit tests.
 SANITIZED_UNITS_IN_CI = (r'communication/|rdb/|storage/(?!store log_read)|nodes/.*(consum|block|stream|wait|publish)|'
                          r'fuzz/corpus_(binary|client|http|json|log|pbft|peer_frames|raft|rdb|resp|snapshot)')
 
@@ -156,20 +152,20 @@ LINT: list[Step] = [
 ]
 
 QUICK: list[Step] = [
-    Unit('unit', in_slow_suite=False),
+    Unit('unit', tier='default'),
     *seeds('quick'),
 ]
 
 # This tier must end within 5 minutes on a bare machine with two cores, including its build but not its installations.
 DEFAULT: list[Step] = [
-    Unit('unit', in_slow_suite=False, excluding=LONGER_UNITS),
+    Unit('unit', tier='default'),
     *seeds('default'),
     Processes('process', '--tier default', needs=('drivers', 'prometheus', 'helm')),
     Processes('process-pbft', '--tier default --consensus pbft --having pbft_in_ci', needs=('drivers',)),
 ]
 
 EXTENDED: list[Step] = [
-    Unit('unit', in_slow_suite=True, matching=SLOW_UNITS_IN_CI, including=LONGER_UNITS),
+    Unit('unit', tier='extended'),
     *simulator('extended'),
     Processes('process', '--tier extended',
               needs=('drivers', 'more-drivers', 'frameworks', 'recent-python', 'prometheus', 'helm', 'site', 'wheel', 'debhelper')),
@@ -193,9 +189,9 @@ FULL: list[Step] = [
 
 ASAN_UNIT = Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN)
 ASAN_IN_PROCESS: list[Step] = [ASAN_UNIT, *simulator('asan', ASAN)]
-ASAN_IN_CI: list[Step] = [replace(ASAN_UNIT, in_slow_suite=False, matching=SANITIZED_UNITS_IN_CI), *seeds('quick', ASAN)]
+ASAN_IN_CI: list[Step] = [replace(ASAN_UNIT, sanitized_only=True, matching=SANITIZED_UNITS_IN_CI), *seeds('quick', ASAN)]
 # --full ends with these steps, unless it has a filter. Only --asan sanitizes the slow unit tests, which take longer than all others.
-FULL_SANITIZED = in_mode('--asan', [replace(ASAN_UNIT, in_slow_suite=False), *seeds('quick', ASAN)])
+FULL_SANITIZED = in_mode('--asan', [replace(ASAN_UNIT, sanitized_only=True), *seeds('quick', ASAN)])
 ASAN_PROCESSES = Processes('process', SANITIZED_PROCESSES, slow=4, env=SANITIZER_OPTIONS, build=ASAN)
 TSAN_PROCESSES = Processes('process', SANITIZED_PROCESSES, slow=4, build=TSAN)
 

@@ -14,5 +14,5 @@ if get_option('mutants')
     args : [pbft_transcripts], suite : 'consensus', timeout : 600)
 endif
 test('pbft_msg', executable('test_pbft_msg', 'test_pbft_msg.c', dependencies : [pbft_net_dep, cmocka_dep]), suite : 'consensus')
-test('pbft_nodes', executable('test_pbft_nodes', 'test_pbft_nodes.c', dependencies : sim_dep), suite : ['consensus', 'slow'], timeout : 120)
-test('pbft_model', executable('test_pbft_model', 'test_pbft_model.c', dependencies : [utils_dep, cmocka_dep]), suite : ['consensus', 'slow'], timeout : 120)
+test('pbft_nodes', executable('test_pbft_nodes', 'test_pbft_nodes.c', dependencies : sim_dep), suite : 'consensus', timeout : 120)
+test('pbft_model', executable('test_pbft_model', 'test_pbft_model.c', dependencies : [utils_dep, cmocka_dep]), suite : 'consensus', timeout : 120)

@@ -41,10 +41,8 @@ def process_tests(ci: list[steps.Step]) -> set[str]:
 
 
 def is_unit_test(name: str, ci: list[steps.Step]) -> bool:
-    """Only Meson knows whether a program is slow, so this accepts those that CI selects in either case."""
     folder, program, function = re.split(r'[/.]', name)
-    patterns = {step.in_slow_suite: step.matching for step in ci if isinstance(step, steps.Unit) and step.build == tiers.RELEASE}
-    return (all(re.match(patterns[is_slow], f'{folder}/{program}') for is_slow in (False, True))
+    return (any(step.selects(f'{folder}/{program}') for step in ci if isinstance(step, steps.Unit) and step.build == tiers.RELEASE)
             and f"'{program}'" in read(f'tests/{folder}/meson.build')
             and f'static void {function}(void **' in read(f'tests/{folder}/test_{program}.c'))
 
