@@ -20,8 +20,9 @@ from builds import UnitTest
 from shell import ROOT, Shell
 
 UNIT_TESTS = [UnitTest('map', ('utils',), (f'{ROOT}/build/tests/utils/test_map',)),
-              UnitTest('map walk', ('utils', 'slow'), (f'{ROOT}/build/tests/utils/test_map_walk',)),
-              UnitTest('model', ('queue', 'slow'), (f'{ROOT}/build/tests/queue/test_model',))]
+              UnitTest('map walk', ('utils',), (f'{ROOT}/build/tests/utils/test_map_walk',)),
+              UnitTest('model', ('queue',), (f'{ROOT}/build/tests/queue/test_model',))]
+UNIT_TIERS = {'utils/map walk': {'tier': 'full', 'sanitized': 'no'}, 'queue/model': {'tier': 'extended', 'sanitized': 'no'}}
 A_PROCESS_TEST = steps.Processes('process', '--tier full --consensus pbft --filter ^test_locks').tests()[0]
 
 
@@ -37,7 +38,7 @@ class CannedShell(Shell):
 
 
 def selected(*arguments):
-    with mock.patch.object(builds.Build, 'unit_tests', lambda build: UNIT_TESTS):
+    with mock.patch.object(builds.Build, 'unit_tests', lambda build: UNIT_TESTS), mock.patch.object(steps, 'unit_tiers', lambda: UNIT_TIERS):
         tier, options = run_tests.parse(list(arguments))
         return [(step, step.targets()) for step in run_tests.select(tier, options.filter)]
 
