@@ -74,13 +74,8 @@ static void check_earlier_consumer_fails(struct trial t)
     four_stop(t.f);
 }
 
-static void check_later_consumer_continues(struct trial t, uint64_t delay_ms)
+static void check_consumer_continues(struct trial t)
 {
-    hold_news(&t, true);
-    assert_string_equal(four_ask(t.f, t.other, ADMIN, "QUEUE.DELETE t"), "+OK\r\n");
-    four_send(t.f, t.door, CONSUMER, CONSUME " BLOCK 0");
-    four_run(t.f, delay_ms);
-    hold_news(&t, false);
     four_run(t.f, 500);
     assert_string_equal(four_take(t.f, t.door, CONSUMER), "");
     assert_non_null(strstr(four_ask(t.f, t.other, ADMIN, "QUEUE.INFO t"), "partitions"));
@@ -88,6 +83,16 @@ static void check_later_consumer_continues(struct trial t, uint64_t delay_ms)
     four_run(t.f, 500);
     assert_non_null(strstr(four_take(t.f, t.door, CONSUMER), "job"));
     four_stop(t.f);
+}
+
+static void check_later_consumer_continues(struct trial t, uint64_t delay_ms)
+{
+    hold_news(&t, true);
+    assert_string_equal(four_ask(t.f, t.other, ADMIN, "QUEUE.DELETE t"), "+OK\r\n");
+    four_send(t.f, t.door, CONSUMER, CONSUME " BLOCK 0");
+    four_run(t.f, delay_ms);
+    hold_news(&t, false);
+    check_consumer_continues(t);
 }
 
 static void an_earlier_consumer_fails(void **state)
@@ -123,10 +128,14 @@ static void a_later_consumer_continues_although_its_node_hears_late(void **state
     check_later_consumer_continues(begin(four_start_raft_with(use_short_timeout)), 2 * SHORT_TIMEOUT_MS);
 }
 
-static void a_later_consumer_continues_although_its_pbft_replica_lags(void **state)
+static void a_later_consumer_continues_under_pbft_although_its_node_has_cached_the_topic(void **state)
 {
     (void)state;
-    check_later_consumer_continues(begin(four_start()), 50);
+    struct trial t = begin(four_start());
+    assert_string_equal(four_ask(t.f, t.other, ADMIN, "QUEUE.DELETE t"), "+OK\r\n");
+    four_run(t.f, 50);
+    four_send(t.f, t.door, CONSUMER, CONSUME " BLOCK 0");
+    check_consumer_continues(t);
 }
 
 int main(void)
@@ -135,7 +144,7 @@ int main(void)
         cmocka_unit_test(an_earlier_consumer_fails),
         cmocka_unit_test(an_earlier_consumer_fails_wherever_its_claim_waits),
         cmocka_unit_test(a_later_consumer_continues_although_its_node_hears_late),
-        cmocka_unit_test(a_later_consumer_continues_although_its_pbft_replica_lags),
+        cmocka_unit_test(a_later_consumer_continues_under_pbft_although_its_node_has_cached_the_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

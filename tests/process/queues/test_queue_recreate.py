@@ -1,7 +1,7 @@
 """One node deletes and recreates a topic while another has the old topic cached. Both nodes must reply alike."""
 import re
 
-from harness import SLOW, Cluster, blocked, expect_error, retry, wait_for
+from harness import SLOW, Cluster, blocked, expect_error, needs_raft, retry, wait_for
 from queue_help import consume, message, publish
 from resp import RespError, encode
 from support.blocking import confirm_topic
@@ -152,6 +152,8 @@ def test_a_consumer_recreates_a_topic_that_its_node_knows_to_be_deleted():
 
 
 def test_a_consumer_that_starts_right_after_the_deletion_continues():
+    needs_raft('a node whose replica lags behind the deletion answers NOTOPIC')
+
     def after_deletion(here, there, payload):
         there.send(BLOCKING_CONSUME)
         publish(here, 'jobs', payload)

@@ -70,7 +70,7 @@ void consume_topic_gone(struct node *n, struct consume *x)
             behind->busy++;
         }
         if (x->state != CONSUME_ENDED) {
-            x->deferred->topic_gone |= consume_saw_topic(n, x);
+            x->deferred->topic_gone |= consume_saw_topic(x);
             deferred_call_restart(n, consume_take_call(n, x));
         }
         consume_leave(n, x);
@@ -119,8 +119,7 @@ struct consume *consume_new(struct call *c, struct local_member *m, const struct
     *x = (struct consume){.conn = c->conn->id, .slot = c->slot, .member = m, .topic = m->topic, .topic_id = m->topic_id, .o = *o,
                           .began_ms = c->began_ms != 0 ? c->began_ms : n->now_ms, .state = CONSUME_JOINING, .deferred = deferred_call_new(c)};
     x->until_ms = o->block && o->block_ms > 0 ? x->began_ms + o->block_ms : UINT64_MAX;
-    x->first_seq = n->next_seq;
-    x->confirm_ms = o->block && o->view == VIEW_QUEUE ? n->now_ms + CONFIRM_MS : UINT64_MAX;
+    consume_look_for_topic(n, x);
     timer_init(&x->timer);
     list_init(&x->of_offers);
     buf_append_slice(&x->group, local_member_group(m));

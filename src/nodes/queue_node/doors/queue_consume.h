@@ -36,7 +36,7 @@ struct consume {
     struct consume_options o;
     uint64_t began_ms, until_ms;
     struct deferred_call *deferred;   /* owned: its topic may have been deleted, and made again */
-    bool waited_there;        /* Its claim was waiting at a replica when that dropped the topic. */
+    bool waited_there;        /* A replica still had its topic after it had begun. */
     uint64_t no_topic_ms;     /* Since when its claims have not found the topic, or 0. */
     uint64_t first_seq;       /* Requests from this sequence number on were sent after it began. */
     uint64_t confirm_ms;      /* When consume_confirm_topic() is due, or UINT64_MAX. */
@@ -81,10 +81,10 @@ void consume_send_next(struct node *n, struct consume *x);
 void consume_withdraw(struct node *n, struct consume *x);
 
 /* queue_consume_deletion.c */
-/* A blocking command reads its topic's row after this time. Most waits at a busy topic are shorter, and cost no read. */
-enum { CONFIRM_MS = 10 };
+/* Starts to find out whether a new command's topic still exists. */
+void consume_look_for_topic(struct node *n, struct consume *x);
 /* Returns true if the topic is known to have existed after the command began. */
-bool consume_saw_topic(const struct node *n, const struct consume *x);
+bool consume_saw_topic(const struct consume *x);
 /* Reads the topic's row if that is due and the command has not seen its topic yet. */
 void consume_confirm_topic(struct node *n, struct consume *x);
 

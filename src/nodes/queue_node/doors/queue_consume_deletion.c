@@ -2,19 +2,39 @@
  * has consumers"). Only the reply to a request that was sent after the command began can prove that. */
 #include "nodes/queue_node/doors/queue_consume.h"
 
-/* While the directory has no leader, more reads than this would hold up the clients of other Raft groups. */
-enum { CONFIRMATIONS_MAX = 256 };
+#include "nodes/queue_node/group_queue.h"
+
+enum {
+    /* A blocking command reads its topic's row after this time. Waits at a busy topic are shorter, and cost no read. */
+    CONFIRM_MS = 10,
+    /* While the directory has no leader, more reads than this would hold up the clients of other Raft groups. */
+    CONFIRMATIONS_MAX = 256,
+};
 
 void topic_note_found(struct topic_ref *t, const struct request *r)
 {
     t->found_seq = r->seq > t->found_seq ? r->seq : t->found_seq;
 }
 
-bool consume_saw_topic(const struct node *n, const struct consume *x)
+void consume_look_for_topic(struct node *n, struct consume *x)
 {
-    /* Under PBFT a claim waits at the node's own replica, which may still have a topic that others have deleted. */
-    bool by_claim = x->waited_there && !consensus_is_bft(n->opt.protocol);
-    return by_claim || (x->o.block && x->topic->found_seq >= x->first_seq);
+    x->first_seq = n->next_seq;
+    x->confirm_ms = UINT64_MAX;
+    if (!x->o.block || x->o.view != VIEW_QUEUE) {
+        return;
+    }
+    if (consensus_is_bft(n->opt.protocol)) {
+        /* A read would cost a log entry for each wait, so the node trusts its own replica, although that may lag. */
+        const struct queue_machine *machine = queue_machine(&n->groups[x->topic->groups[0]]);
+        x->waited_there = machine != NULL && queue_sm_has_topic(machine->sm, x->topic_id);
+    } else {
+        x->confirm_ms = n->now_ms + CONFIRM_MS;
+    }
+}
+
+bool consume_saw_topic(const struct consume *x)
+{
+    return x->waited_there || (x->o.block && x->topic->found_seq >= x->first_seq);
 }
 
 static void confirmation_done(struct node *n, struct request *r, struct reply a)
@@ -33,7 +53,7 @@ void consume_confirm_topic(struct node *n, struct consume *x)
     if (n->now_ms < x->confirm_ms) {
         return;
     }
-    if (consume_saw_topic(n, x)) {
+    if (consume_saw_topic(x)) {
         x->confirm_ms = UINT64_MAX;
         return;
     }
