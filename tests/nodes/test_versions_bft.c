@@ -186,6 +186,43 @@ static void a_liar_cannot_raise_the_version_past_a_member(void **state)
     four_stop(f);
 }
 
+static void a_member_corrects_a_false_report_in_its_name(void **state)
+{
+    (void)state;
+    struct four *f = start_upgraded();
+    forge(f, 1, META_VERSION_MAX, FLOOR - 4);
+    for (int ms = 0; ms < SETTLE_MS && report_of(f, 1) == FLOOR; ms++) {
+        four_run(f, 1);
+    }
+    assert_int_equal(report_of(f, 1), FLOOR - 4);
+    four_run(f, SETTLE_MS);
+    assert_int_equal(report_of(f, 1), FLOOR);
+    uint64_t applied = four_node(f, 0)->groups[0].applied;
+    four_run(f, EXPIRY_MS);
+    assert_int_equal(four_node(f, 0)->groups[0].applied, applied);
+    four_stop(f);
+}
+
+/* The last node is linked, but its stalled disk keeps it from reporting. */
+static void a_node_names_the_member_whose_report_is_missing(void **state)
+{
+    (void)state;
+    struct four *f = start_without_last_report(NEWEST);
+    four_restart(f, LAST);
+    four_stall_log(f, LAST, true);
+    for (int i = 0; i < LAST; i++) {
+        restart_as(f, i, NEWEST);
+    }
+    four_run(f, 4000);
+    assert_int_equal(report_of(f, LAST), 0);
+    const char *problem = floor_problem(four_node(f, 0));
+    assert_true(problem != NULL && strstr(problem, "still waits for n4: ") != NULL);
+    four_stall_log(f, LAST, false);
+    four_run(f, FOUNDING_MS);
+    assert_string_equal(four_ask(f, 0, 0, "SET k v"), "+OK\r\n");
+    four_stop(f);
+}
+
 static void note_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)term, (void)payload, (void)digest;
@@ -283,6 +320,8 @@ int main(void)
         cmocka_unit_test(an_unfinished_upgrade_is_withdrawn),
         cmocka_unit_test(an_empty_node_does_not_take_its_cluster_for_new),
         cmocka_unit_test(a_liar_cannot_raise_the_version_past_a_member),
+        cmocka_unit_test(a_member_corrects_a_false_report_in_its_name),
+        cmocka_unit_test(a_node_names_the_member_whose_report_is_missing),
         cmocka_unit_test(the_previous_release_stops_before_the_entry_that_raises_the_version),
         cmocka_unit_test(a_new_cluster_serves_without_a_dead_member),
         cmocka_unit_test(a_dead_founder_may_return_with_the_previous_release),

@@ -9,6 +9,7 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/version_reports.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/node_state.h"
@@ -19,6 +20,8 @@
 
 enum { REPEAT_INTERVAL_MS = 1000, WARN_INTERVAL_MS = 10000, NAMES_BYTES_MAX = 120 };
 enum { STOPPED_MS = 3000 }; /* A refused member that has not connected again within this time has stopped. */
+/* Healthy PBFT members have reported their versions this long after a node's start. */
+enum { REPORTED_MS = 3000 };
 
 bool floor_is_reached(const struct node *n)
 {
@@ -89,6 +92,12 @@ static enum presence presence_of(struct node *n, const struct node_member *m)
     return floor_skips_member(n, m->name) ? MEMBER_EXCUSED : MEMBER_MISSING;
 }
 
+static void append_name(char names[static NAMES_BYTES_MAX], const char *name)
+{
+    size_t len = strlen(names);
+    snprintf(names + len, NAMES_BYTES_MAX - len, "%s%s", len > 0 ? ", " : "", name);
+}
+
 /* Returns the number of members with the given presence, and lists their names. */
 static uint32_t list_members(struct node *n, enum presence presence, char names[static NAMES_BYTES_MAX])
 {
@@ -96,8 +105,8 @@ static uint32_t list_members(struct node *n, enum presence presence, char names[
     names[0] = '\0';
     for (const struct node_member *m = n->opt.members; m < n->opt.members + n->opt.n_members; m++) {
         if (presence_of(n, m) == presence) {
-            size_t len = strlen(names);
-            snprintf(names + len, NAMES_BYTES_MAX - len, "%s%s", count++ > 0 ? ", " : "", m->name);
+            append_name(names, m->name);
+            count++;
         }
     }
     return count;
@@ -134,6 +143,23 @@ static bool explain_missing_members(struct node *n, struct buf *why)
                    CLUSTER_VERSION_FLOOR, members_quorum(n), names);
     }
     return why->len > 0;
+}
+
+/* Under PBFT, a member that is linked but unwell or faulty also keeps the cluster below the floor. */
+static void explain_missing_reports(const struct node *n, struct buf *why)
+{
+    char names[NAMES_BYTES_MAX] = "";
+    for (const struct node_member *m = n->opt.members; m < n->opt.members + n->opt.n_members; m++) {
+        if (version_reports_await_member(n, m)) {
+            append_name(names, m->name);
+        }
+    }
+    if (names[0] != '\0') {
+        buf_printf(why,
+                   "the data is raised to cluster version %u once all members have agreed, and still waits for %s: "
+                   "see the log there, or name a faulty member in UPGRADE_WITHOUT",
+                   CLUSTER_VERSION_FLOOR, names);
+    }
 }
 
 bool floor_may_be_raised(struct node *n, struct buf *why)
@@ -178,6 +204,8 @@ static void wait_or_raise(struct node *n)
         explain_older_members(n, &why);
     } else if ((floor_may_be_raised(n, &why) || MUTANT("FLOOR_WAIT")) && floor_is_dormant(n)) {
         cluster_version_raise(n, CLUSTER_VERSION_FLOOR);
+    } else if (why.len == 0 && !n->bootstrap.started_empty && n->now_ms >= n->started_ms + REPORTED_MS) {
+        explain_missing_reports(n, &why);
     }
     set_problem(n, buf_slice(&why));
     buf_fini(&why);

@@ -118,6 +118,12 @@ static bool is_founder(const struct node *n, const struct node_group *g)
            (n->bootstrap.started_empty && !g->disk_lost);
 }
 
+bool version_reports_await_member(const struct node *n, const struct node_member *m)
+{
+    const struct node_group *g = &n->groups[0];
+    return g->checkpoints != NULL && report_of(g, m->id) < CLUSTER_VERSION_FLOOR && !floor_skips_member(n, m->name);
+}
+
 /* Returns true if the members that have not reported the floor version need not be awaited. A linked member of the
  * previous release prevents that, because it would skip the votes and diverge. */
 static bool may_rise_by_quorum(struct node *n, const struct node_group *g)
@@ -125,7 +131,7 @@ static bool may_rise_by_quorum(struct node *n, const struct node_group *g)
     bool has_waited = is_founder(n, g) && n->now_ms >= g->checkpoints->reports.reported_ms + FOUNDER_WAIT_MS;
     for (const struct node_member *m = n->opt.members; m < n->opt.members + n->opt.n_members; m++) {
         const struct node_peer *p = node_peer_of(n, m->id);
-        bool is_awaited = report_of(g, m->id) < CLUSTER_VERSION_FLOOR && !has_waited && !floor_skips_member(n, m->name);
+        bool is_awaited = !has_waited && version_reports_await_member(n, m);
         if (is_awaited || (p != NULL && peer_linked(p) && p->version_max < n->opt.version_max)) {
             return false;
         }
@@ -157,13 +163,15 @@ static void replace_quorum_entry(struct node *n, struct node_group *g)
 }
 
 /* Every process reports at least once. Only entries advance the group's clock, so that entry accounts for the downtime
- * before this node serves a read, which could otherwise return an expired key. A report needs no retries, because PBFT
- * keeps a proposal until it is executed. */
+ * before this node serves a read, which could otherwise return an expired key. PBFT keeps a proposal until it is
+ * executed, so a report is repeated only if the log then has another one, which this node sent while it was faulty. */
 static void report(struct node *n, struct node_group *g)
 {
     struct version_reports *v = &g->checkpoints->reports;
     uint32_t version = wanted_version(n, g);
-    if (version != v->reported && propose(n, g, META_VERSION_MAX, version)) {
+    bool is_misreported = g->ticket >= v->ticket && report_of(g, n->opt.self) != version &&
+                          n->now_ms >= v->reported_ms + REQUEST_INTERVAL_MS;
+    if ((version != v->reported || is_misreported) && propose(n, g, META_VERSION_MAX, version)) {
         v->reported = version;
         v->reported_ms = n->now_ms;
     }

@@ -7,6 +7,8 @@
 
 #include "nodes/service.h"
 
+struct node_member;
+
 /* A replica's own progress in reporting. None of it is replicated or stored. */
 struct version_reports {
     uint64_t origin, ticket; /* These identify the last proposal that this node made about versions. */
@@ -36,6 +38,9 @@ void version_reports_request(struct node *n, struct node_group *g, uint32_t vers
 /* Returns true while the log holds an entry by which a quorum raised the version. The previous release would skip that
  * entry, so the node does not adopt the version yet, and ignores the consensus messages of that release. */
 bool version_reports_await_snapshot(const struct node *n);
+
+/* Returns true if the member has not reported the floor version, and UPGRADE_WITHOUT does not name it. */
+bool version_reports_await_member(const struct node *n, const struct node_member *m);
 
 /* Lets the replica use the formats that all releases of the cluster's version can read. Does nothing under Raft. */
 void version_reports_enable_formats(const struct node *n, struct node_group *g);
