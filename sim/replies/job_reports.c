@@ -198,6 +198,24 @@ static void check_batch_counts(struct job_history *h, const struct job_batch *ba
            "Q22: the counts of %s do not suit the state %s", batch->last->id, NAMES[state]);
 }
 
+/* Returns true if the receipt of the delivery that made the job a dead letter may have acknowledged it with EARLY. The
+ * job has then succeeded, but is in flight until its result arrives. */
+static bool may_await_late_result(const struct job *job)
+{
+    const struct job_delivery *d = job->deliveries;
+    while (d != NULL && !(d->early_ack >= COMMAND_SENT && d->count >= job->topic->max_deliver)) {
+        d = d->earlier;
+    }
+    return d != NULL;
+}
+
+/* Returns true if a batch may have counted a member as dead before a late acknowledgement with EARLY. */
+static bool is_late_member(const struct job *job, slice_t row)
+{
+    return job->member_of->failed > 0 && may_await_late_result(job) &&
+           reply_begins(reply_text(reply_field(row, "consumer")), "late-");
+}
+
 /* Returns true if the job was found dead, and nothing can have revived it since. It may have ended, though. */
 static bool is_still_dead(const struct job_history *h, const struct job *job)
 {
@@ -224,7 +242,9 @@ static enum seen_state check_description(struct job_history *h, struct job *job,
         check_batch_counts(h, job->opens, state, row);
     }
     if (state < SEEN_DEAD && job->member_of != NULL && job->outcome_ms > 0 && job->member_of->released_us < asked_us) {
-        expect(e, history_has_operation(h, job, OPERATIONS_THAT_REVIVE, job->sent_us, NEVER_US),
+        expect(e,
+               is_late_member(job, row) ||
+                   history_has_operation(h, job, OPERATIONS_THAT_REVIVE, job->sent_us, NEVER_US),
                "Q22: %s was delivered before its member %s had ended", job->member_of->last->id, job->id);
     }
     return state;
