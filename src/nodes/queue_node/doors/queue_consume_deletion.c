@@ -1,5 +1,6 @@
 /* Decides whether a QUEUE.CONSUME began before its topic was deleted (docs/internals/queue.md, "Deleting a topic that
- * has consumers"). Only the reply to a request that was sent after the command began can prove that. */
+ * has consumers"). Only the reply to a request that was sent after the command began can prove that. Under PBFT,
+ * where such a request is a log entry, the node relies on its own replica instead. */
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/queue_node/group_queue.h"
