@@ -20,7 +20,7 @@
 
 enum { REPEAT_INTERVAL_MS = 1000, WARN_INTERVAL_MS = 10000, NAMES_BYTES_MAX = 120 };
 enum { STOPPED_MS = 3000 }; /* A refused member that has not connected again within this time has stopped. */
-/* Healthy PBFT members have reported their versions this long after a node's start. */
+/* Healthy PBFT members have reported their versions this long after they have all linked. */
 enum { REPORTED_MS = 3000 };
 
 bool floor_is_reached(const struct node *n)
@@ -197,6 +197,15 @@ static void set_problem(struct node *n, slice_t text)
     }
 }
 
+static bool is_caught_up(const struct node_group *g)
+{
+    struct consensus_status st = {.catching_up = true};
+    if (g->consensus != NULL) {
+        consensus_status(g->consensus, &st);
+    }
+    return !st.catching_up;
+}
+
 static void wait_or_raise(struct node *n)
 {
     struct buf why = {0};
@@ -204,7 +213,10 @@ static void wait_or_raise(struct node *n)
         explain_older_members(n, &why);
     } else if ((floor_may_be_raised(n, &why) || MUTANT("FLOOR_WAIT")) && floor_is_dormant(n)) {
         cluster_version_raise(n, CLUSTER_VERSION_FLOOR);
-    } else if (why.len == 0 && !n->bootstrap.started_empty && n->now_ms >= n->started_ms + REPORTED_MS) {
+    }
+    if (why.len > 0 || !is_caught_up(&n->groups[0])) {
+        n->floor.report_ms = n->now_ms + REPORTED_MS;
+    } else if (!n->bootstrap.started_empty && n->now_ms >= n->floor.report_ms) {
         explain_missing_reports(n, &why);
     }
     set_problem(n, buf_slice(&why));

@@ -17,6 +17,7 @@ struct node_group;
 struct version_floor {
     uint64_t repeat_ms; /* The time at which lost reports and requests are next repeated. */
     uint64_t warn_ms;   /* The time at which `problem` is next logged. */
+    uint64_t report_ms; /* The time from which missing version reports are a problem. */
     char problem[448];  /* What keeps the node below the floor, and the remedy. It is empty if nothing is known to. */
 };
 
