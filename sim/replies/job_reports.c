@@ -219,7 +219,7 @@ static bool is_late_member(const struct job *job, slice_t row)
 /* Returns true if the job was found dead, and nothing can have revived it since. It may have ended, though. */
 static bool is_still_dead(const struct job_history *h, const struct job *job)
 {
-    return job->dead_us != NEVER_US &&
+    return job->dead_us != NEVER_US && !may_await_late_result(job) &&
            !history_has_operation(h, job, OPERATIONS_THAT_REVIVE, job->dead_asked_us, NEVER_US);
 }
 
