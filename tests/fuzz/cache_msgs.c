@@ -131,7 +131,7 @@ static bool any_message(struct reader *r, struct cache_msg *m)
 {
     *m = (struct cache_msg){.kind = (uint8_t)(1 + reader_u8(r) % (CACHE_MSG_MAX - 1))};
     uint8_t bits = reader_u8(r);
-    m->grant = m->kind == CACHE_MSG_DATA ? (uint8_t)(1 + bits % (lends ? CACHE_GRANT_NONE : CACHE_GRANT_M)) : 0;
+    m->grant = (uint8_t)(m->kind == CACHE_MSG_DATA ? 1 + bits % (lends ? CACHE_GRANT_NONE : CACHE_GRANT_M) : 0);
     m->dirty = (m->kind == CACHE_MSG_ACK || (lends && m->kind == CACHE_MSG_GRANT)) && (bits & 8);
     m->epoch = bits & 16 ? reader_u8(r) : EPOCH;
     m->txn = bits & 32 ? reader_u8(r) : last_txn;
