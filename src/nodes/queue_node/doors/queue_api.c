@@ -40,6 +40,9 @@ static void open_doors(struct node *n)
 static void close_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
+    list_each (it, &n->doors->all) {
+        topics_release_txn(n, CONTAINER_OF(it, struct conn, all));
+    }
     queue_consume_fini(d);
     local_members_fini(d);
     offers_fini(d);
