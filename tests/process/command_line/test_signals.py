@@ -319,8 +319,11 @@ def test_a_closed_error_output_does_not_signal_the_command() -> None:
 
 
 def test_queue_work_at_a_terminal() -> None:
-    job = 'echo job $$; until test -e gate; do sleep 0.05; done; echo finished'
+    # The job starts no program, because a shell whose child is suspended before its exec never shows as suspended itself.
+    job = 'exec 3<>gate; echo job $$; read line <&3; echo finished'
     with Cluster(1) as cluster, shell(cluster) as bash:
+        gate = pathlib.Path(cluster.base, 'gate')
+        os.mkfifo(gate)
         fill(cluster, 'jobs', ['read answer </dev/tty', job], 'MAXDELIVER', 1)
         bash.type(f'{PROGRAM} queue work jobs --timeout 30s --visibility 1h sh\n')
         command = int(bash.expect(r'job (\d+)\n'))
@@ -331,6 +334,7 @@ def test_queue_work_at_a_terminal() -> None:
         bash.type('fg >/dev/null; echo code $?\n')
         wait_for('the job to resume', lambda: not is_suspended(command))
         bash.type('\x03')
-        pathlib.Path(cluster.base, 'gate').touch()
+        with gate.open('r+b', buffering=0) as pipe:
+            pipe.write(b'\n')
         bash.expect('finished')
         bash.expect('code 0')
