@@ -202,11 +202,12 @@ static void check_batch_counts(struct job_history *h, const struct job_batch *ba
  * job has then succeeded, but is in flight until its result arrives. */
 static bool may_await_late_result(const struct job *job)
 {
-    const struct job_delivery *d = job->deliveries;
-    while (d != NULL && !(d->early_ack >= COMMAND_SENT && d->count >= job->topic->max_deliver)) {
-        d = d->earlier;
+    bool may = false;
+    for (const struct job_delivery *d = job->deliveries; d != NULL; d = d->earlier) {
+        bool group_counts = d->group == 0 || !job->names_group;
+        may |= group_counts && d->early_ack >= COMMAND_SENT && d->count >= job->topic->max_deliver;
     }
-    return d != NULL;
+    return may;
 }
 
 /* Returns true if a batch may have counted a member as dead before a late acknowledgement with EARLY. */
