@@ -319,8 +319,9 @@ def test_a_closed_error_output_does_not_signal_the_command() -> None:
 
 
 def test_queue_work_at_a_terminal() -> None:
-    # The job starts no program, because a shell whose child is suspended before its exec never shows as suspended itself.
-    job = 'exec 3<>gate; echo job $$; read line <&3; echo finished'
+    # The job starts no program until the gate opens, because a shell whose child is suspended before its exec never shows
+    # as suspended itself. It then runs long enough for a worker that wrongly ends it on Ctrl-C to do so.
+    job = 'exec 3<>gate; echo job $$; read line <&3; sleep 0.1; echo finished'
     with Cluster(1) as cluster, shell(cluster) as bash:
         gate = pathlib.Path(cluster.base, 'gate')
         os.mkfifo(gate)
