@@ -20,7 +20,7 @@
 
 enum { REPEAT_INTERVAL_MS = 1000, WARN_INTERVAL_MS = 10000, NAMES_BYTES_MAX = 120 };
 enum { STOPPED_MS = 3000 }; /* A refused member that has not connected again within this time has stopped. */
-/* Healthy PBFT members have reported their versions this long after they have all linked. */
+/* Healthy PBFT members have reported their versions this long after all have linked and this node has caught up. */
 enum { REPORTED_MS = 3000 };
 
 bool floor_is_reached(const struct node *n)

@@ -164,7 +164,7 @@ static void replace_quorum_entry(struct node *n, struct node_group *g)
 
 /* Every process reports at least once. Only entries advance the group's clock, so that entry accounts for the downtime
  * before this node serves a read, which could otherwise return an expired key. PBFT keeps a proposal until it is
- * executed, so a report is repeated only if the log then has a different one, as after this node was faulty. */
+ * executed, so a report is repeated only if the log then holds a different one in this node's name. */
 static void report(struct node *n, struct node_group *g)
 {
     struct version_reports *v = &g->checkpoints->reports;
