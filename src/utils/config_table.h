@@ -32,8 +32,9 @@
       "All members and their peer addresses. Give every node the same list. Without ids, the nodes are named after "   \
       "their hosts, or n1, n2 and so on. If it is not set, the cluster has one node.")                                 \
     X(UPGRADE_WITHOUT, HOSTS, "", 0, 1023, "",                                                                         \
-      "The names of lost members. A node whose data is older than the previous release's cluster version waits "       \
-      "until all members run this release, except these. They must never run an older release again.")                 \
+      "The names of members that are lost, or faulty under PBFT. A node whose data is older than the previous "        \
+      "release's cluster version waits until all members run this release and agree to raise it, except these. They "  \
+      "must never run an older release again.")                                                                        \
     X(RESP_PORT, PORT, "7379", 1, 65535, "", "The port for Redis clients.")                                            \
     X(PEER_PORT, PORT, "7380", 1, 65535, "",                                                                           \
       "The port for the other nodes.")                                                                                 \

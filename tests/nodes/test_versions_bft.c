@@ -223,6 +223,23 @@ static void a_node_names_the_member_whose_report_is_missing(void **state)
     four_stop(f);
 }
 
+static void the_others_continue_without_a_running_member_that_the_operator_names(void **state)
+{
+    (void)state;
+    struct four *f = start_without_last_report(NEWEST);
+    four_restart(f, LAST);
+    four_stall_log(f, LAST, true);
+    for (int i = 0; i < LAST; i++) {
+        memcpy(four_options(f, i)->upgrade_without, "n4", sizeof "n4");
+        restart_as(f, i, NEWEST);
+    }
+    four_run(f, 4000);
+    assert_int_equal(report_of(f, LAST), 0);
+    assert_null(floor_problem(four_node(f, 0)));
+    assert_string_equal(four_ask(f, 0, 0, "SET k v"), "+OK\r\n");
+    four_stop(f);
+}
+
 static void note_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)term, (void)payload, (void)digest;
@@ -322,6 +339,7 @@ int main(void)
         cmocka_unit_test(a_liar_cannot_raise_the_version_past_a_member),
         cmocka_unit_test(a_member_corrects_a_false_report_in_its_name),
         cmocka_unit_test(a_node_names_the_member_whose_report_is_missing),
+        cmocka_unit_test(the_others_continue_without_a_running_member_that_the_operator_names),
         cmocka_unit_test(the_previous_release_stops_before_the_entry_that_raises_the_version),
         cmocka_unit_test(a_new_cluster_serves_without_a_dead_member),
         cmocka_unit_test(a_dead_founder_may_return_with_the_previous_release),
