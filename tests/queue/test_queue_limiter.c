@@ -1,6 +1,7 @@
 /* Tests the arithmetic of a consumer group's limits, and that snapshots keep their state. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_limits.h"
 #include "queue_world.h"
 
@@ -9,7 +10,7 @@
 
 #include <cmocka.h>
 
-enum { MESSAGES = 20, HOUR_MS = 3600000 };
+enum { MESSAGES = 20, HOUR_MS = 3600000, LIMITER_BYTES_IN_0_10 = 752 };
 
 static struct queue_world w;
 
@@ -87,6 +88,78 @@ static void an_overtaken_partition_is_offered_without_room(void **state)
     }
 }
 
+/* Claims one message from the first `n_parts` partitions, acknowledges it, and returns its partition. */
+static uint32_t work_on_any(uint32_t n_parts)
+{
+    struct buf parts = {0};
+    for (uint32_t i = 0; i < n_parts; i++) {
+        buf_put_u32(&parts, i);
+        buf_put_u64(&parts, 1);
+    }
+    world_begin(&w, QUEUE_OP_CLAIM);
+    queue_put_claim(&w.op, &(struct queue_claim){.topic = WORLD_TOPIC,
+                                                 .group = SLICE_LIT("g"),
+                                                 .consumer = SLICE_LIT("c"),
+                                                 .count = 1,
+                                                 .n_parts = n_parts,
+                                                 .parts = buf_slice(&parts)});
+    world_apply(&w);
+    buf_fini(&parts);
+    assert_int_equal(w.n, 1);
+    struct receipt receipt = w.got[0].receipt;
+    assert_int_equal(world_ack(&w, "g", receipt), SETTLE_OK);
+    return receipt.partition;
+}
+
+/* Partition 0 has only urgent messages, partition 1 has none, and the other three have a backlog. */
+static void partitions_with_a_backlog_take_strict_turns(void **state)
+{
+    (void)state;
+    world_init(&w);
+    world_open(&w, 1, &(struct topic_config){.partitions = 5}, 5);
+    for (uint32_t i = 0; i < 3 * MESSAGES; i++) {
+        world_pub(&w, 2 + i % 3, "job");
+    }
+    limit((struct group_limits){.concurrency = 1}, 1);
+    for (uint32_t i = 0; i < 3 * MESSAGES; i++) {
+        if (i % 2 == 0) {
+            world_publish(&w, &(struct publish_item){.partition = 0, .priority = 1, .body = SLICE_LIT("urgent")});
+            assert_int_equal(work_on_any(5), 0);
+        }
+        world_restore(&w, 64);
+        assert_int_equal(work_on_any(5), 2 + i % 3);
+    }
+}
+
+static const struct position *limited_position(void)
+{
+    return position_find(w.sm, topic_live(w.sm, WORLD_TOPIC)->parts[0], SLICE_LIT("g"));
+}
+
+static uint64_t limiter_record_bytes(void)
+{
+    struct buf record = {0};
+    limiter_save(limited_position(), &record);
+    uint64_t bytes = record.len;
+    buf_fini(&record);
+    return bytes;
+}
+
+/* In a cluster that still has nodes of 0.10.0, all replicas must count and store the same bytes. */
+static void turns_are_recorded_only_after_the_upgrade(void **state)
+{
+    (void)state;
+    queue_sm_set_version(w.sm, FEATURE_PARTITION_TURNS - 1);
+    limit((struct group_limits){.concurrency = 1}, 1);
+    uint64_t stored = limiter_record_bytes();
+    work_on_any(2);
+    assert_int_equal(limiter_record_bytes(), stored);
+    assert_int_equal(limiter_bytes(limited_position()), LIMITER_BYTES_IN_0_10);
+    queue_sm_set_version(w.sm, FEATURE_PARTITION_TURNS);
+    work_on_any(2);
+    assert_true(limiter_record_bytes() > stored);
+}
+
 static void setting_a_rate_again_keeps_the_tokens(void **state)
 {
     (void)state;
@@ -133,6 +206,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(partitions_share_the_slots, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_overtaken_partition_is_offered_without_room, set_up, tear_down),
+        cmocka_unit_test_teardown(partitions_with_a_backlog_take_strict_turns, tear_down),
+        cmocka_unit_test_setup_teardown(turns_are_recorded_only_after_the_upgrade, set_up, tear_down),
         cmocka_unit_test_setup_teardown(setting_a_rate_again_keeps_the_tokens, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_share_may_be_less_than_one_delivery_a_period, set_up, tear_down),
         cmocka_unit_test_setup_teardown(extreme_and_malformed_limits, set_up, tear_down),

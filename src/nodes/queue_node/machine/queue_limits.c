@@ -13,9 +13,16 @@ enum {
     TURN_MS = 100,               /* Room that has just appeared is kept this long for those in line. */
     STALLED_MS = 60 * 60 * 1000, /* Slots that are held for this long suggest stuck handlers rather than a limit. */
     OVERDUE_ROUNDS = 2, /* A partition is overdue after this many claims for each local partition have left it out. */
-    LINE_NODES = 32,    /* The line has this many places, and one for each partition. */
+    LINE_NODES = 32,    /* The line has this many places, and one for each partition. Snapshots depend on it. */
 };
 
+/* Both numbers come from counters that wrap, so only their distance from the counter has a meaning. */
+struct partition_turns {
+    uint32_t searched_at; /* n_searches after the latest claim that had room left for this partition */
+    uint32_t served_at;   /* n_served after the latest claim that found room and named it; not replicated */
+};
+
+/* Its size counts against the memory limit, so every release must compute the same limiter_bytes(). */
 struct limiter {
     struct queue_due due; /* the next token if `awaits_token`, and otherwise the end of TURN_MS */
     bool awaits_token;
@@ -25,11 +32,12 @@ struct limiter {
     uint64_t in_flight;
     struct slot_ceiling ceiling;
     struct list in_ceilings;
-    uint64_t delivered_ms; /* the log time of the latest delivery, or of its creation */
+    uint64_t delivered_ms;         /* the log time of the latest delivery, or of its creation */
+    struct partition_turns *turns; /* by partition; stored after `line` */
+    uint32_t n_searches;           /* 0 until a claim has searched a partition under FEATURE_PARTITION_TURNS */
     /* The remaining fields are not replicated. They only decide when a claim is proposed. */
+    uint32_t n_served; /* the number of claims that have found room */
     uint64_t woken_index;
-    uint64_t n_served;   /* the number of claims that have found room */
-    uint64_t *served_at; /* by partition: n_served after its latest such claim; stored after `line` */
     uint32_t line_len, line_cap;
     uint64_t line[]; /* the claimant_id() of those that wait for room, oldest first */
 };
@@ -203,6 +211,11 @@ static bool all_nodes_propose(const struct queue_sm *sm)
     return sm->opt.assigned != NULL;
 }
 
+static struct partition_turns *turns_of(const struct limiter *l, uint32_t partition)
+{
+    return &l->turns[partition % l->line_cap];
+}
+
 uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queue_claim *c)
 {
     uint64_t claimant = claimant_id(c, sm->head.req.origin);
@@ -212,7 +225,7 @@ uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queu
         leave_line(l, place_in_line(l, claimant));
         l->n_served++;
         for (struct reader r = reader_of(c->parts); reader_left(&r) > 0; reader_u64(&r)) {
-            l->served_at[reader_u32(&r) % l->line_cap] = l->n_served;
+            turns_of(l, reader_u32(&r))->served_at = l->n_served;
         }
     } else if (all_nodes_propose(sm) && waits) {
         join_line(sm, l, c, claimant);
@@ -220,9 +233,37 @@ uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queu
     return room;
 }
 
+uint32_t limiter_first_part(const struct queue_sm *sm, const struct limiter *l, const struct queue_claim *c,
+                            uint8_t priority)
+{
+    if (priority > 0 || sm->cluster_version < FEATURE_PARTITION_TURNS) {
+        return (uint32_t)hash_u64(sm->index);
+    }
+    uint32_t first = 0;
+    uint32_t longest = 0;
+    struct reader r = reader_of(c->parts);
+    for (uint32_t i = 0; i < c->n_parts; i++, reader_u64(&r)) {
+        uint32_t waited = l->n_searches - turns_of(l, reader_u32(&r))->searched_at;
+        if (waited > longest) {
+            first = i;
+            longest = waited;
+        }
+    }
+    return first;
+}
+
+void limiter_note_search(struct queue_sm *sm, struct limiter *l, uint32_t partition)
+{
+    if (sm->cluster_version >= FEATURE_PARTITION_TURNS) {
+        queue_snap_touch(sm, l->owner->part);
+        l->n_searches = l->n_searches % UINT32_MAX + 1;
+        turns_of(l, partition)->searched_at = l->n_searches;
+    }
+}
+
 bool limiter_is_overdue(const struct limiter *l, const struct partition *p)
 {
-    return l->n_served - l->served_at[p->number % l->line_cap] > (uint64_t)OVERDUE_ROUNDS * p->topic->n_parts;
+    return l->n_served - turns_of(l, p->number)->served_at > OVERDUE_ROUNDS * p->topic->n_parts;
 }
 
 bool queue_sm_must_yield(struct queue_sm *sm, const struct queue_claim *c, uint64_t origin, uint64_t requested)
@@ -366,11 +407,16 @@ static uint64_t link_positions(const struct queue_sm *sm, const struct position 
     return in_flight;
 }
 
+static size_t limiter_size(uint32_t line_cap)
+{
+    return sizeof(struct limiter) + (sizeof(uint64_t) + sizeof(struct partition_turns)) * line_cap;
+}
+
 static struct limiter *limiter_new(struct queue_sm *sm, struct position *owner)
 {
     uint32_t line_cap = LINE_NODES + owner->part->topic->config.partitions;
-    struct limiter *l = xcalloc(1, sizeof *l + 2 * sizeof *l->line * line_cap);
-    l->served_at = l->line + line_cap;
+    struct limiter *l = xcalloc(1, limiter_size(line_cap));
+    l->turns = (struct partition_turns *)(l->line + line_cap);
     l->due.kind = QDUE_LIMITER;
     timer_init(&l->due.timer);
     l->owner = owner;
@@ -397,7 +443,7 @@ void limiter_free(struct queue_sm *sm, struct position *pos)
 
 uint64_t limiter_bytes(const struct position *pos)
 {
-    return pos->limiter->owner == pos ? sizeof(struct limiter) + 2 * sizeof(uint64_t) * pos->limiter->line_cap : 0;
+    return pos->limiter->owner == pos ? limiter_size(pos->limiter->line_cap) : 0;
 }
 
 /* A first rate begins with a full bucket. Any later one keeps the tokens, including a fraction of one. */
@@ -468,6 +514,12 @@ void limiter_save(const struct position *pos, struct buf *out)
         buf_put_u8(out, l->awaits_token);
         buf_put_u64(out, timer_armed(&l->due.timer) ? l->due.timer.at_ms : UINT64_MAX);
         slot_ceiling_put(out, l->ceiling);
+        if (l->n_searches > 0) {
+            buf_put_u32(out, l->n_searches);
+            for (uint32_t i = 0; i < l->line_cap; i++) {
+                buf_put_u32(out, l->turns[i].searched_at);
+            }
+        }
         record_end(out, at);
     }
 }
@@ -490,5 +542,9 @@ bool limiter_load(struct queue_sm *sm, struct position *pos, struct reader *r)
         wheel_set(&sm->wheel, &l->due.timer, due_ms);
     }
     set_ceiling(sm, l, slot_ceiling_get(r));
+    l->n_searches = reader_left(r) > 0 ? reader_u32(r) : 0;
+    for (uint32_t i = 0; i < l->line_cap && l->n_searches > 0; i++) {
+        l->turns[i].searched_at = reader_u32(r);
+    }
     return reader_done(r) && l->credit_ms <= sm->time_ms;
 }
