@@ -88,8 +88,8 @@ static void an_overtaken_partition_is_offered_without_room(void **state)
     }
 }
 
-/* Claims one message from the first `n_parts` partitions, acknowledges it, and returns its partition. */
-static uint32_t work_on_any(uint32_t n_parts)
+/* Claims up to `count` messages from the first `n_parts` partitions, and returns their number. */
+static uint32_t claim_from_all(uint32_t n_parts, uint32_t count)
 {
     struct buf parts = {0};
     for (uint32_t i = 0; i < n_parts; i++) {
@@ -100,34 +100,67 @@ static uint32_t work_on_any(uint32_t n_parts)
     queue_put_claim(&w.op, &(struct queue_claim){.topic = WORLD_TOPIC,
                                                  .group = SLICE_LIT("g"),
                                                  .consumer = SLICE_LIT("c"),
-                                                 .count = 1,
+                                                 .count = count,
                                                  .n_parts = n_parts,
                                                  .parts = buf_slice(&parts)});
     world_apply(&w);
     buf_fini(&parts);
-    assert_int_equal(w.n, 1);
+    return w.n;
+}
+
+/* Claims the one message that the limit allows, acknowledges it, and returns its partition. */
+static uint32_t work_on_any(uint32_t n_parts)
+{
+    assert_int_equal(claim_from_all(n_parts, MESSAGES), 1);
     struct receipt receipt = w.got[0].receipt;
     assert_int_equal(world_ack(&w, "g", receipt), SETTLE_OK);
     return receipt.partition;
 }
 
-/* Partition 0 has only urgent messages, partition 1 has none, and the other three have a backlog. */
+/* Partition 1 is empty. The others have a backlog, and partition 0 also has a steady flow of urgent messages. */
 static void partitions_with_a_backlog_take_strict_turns(void **state)
 {
     (void)state;
+    const uint32_t busy[] = {0, 2, 3, 4};
     world_init(&w);
     world_open(&w, 1, &(struct topic_config){.partitions = 5}, 5);
-    for (uint32_t i = 0; i < 3 * MESSAGES; i++) {
-        world_pub(&w, 2 + i % 3, "job");
+    for (uint32_t i = 0; i < 4 * MESSAGES; i++) {
+        world_pub(&w, busy[i % 4], "job");
     }
     limit((struct group_limits){.concurrency = 1}, 1);
-    for (uint32_t i = 0; i < 3 * MESSAGES; i++) {
+    for (uint32_t i = 0; i < 4 * MESSAGES; i++) {
         if (i % 2 == 0) {
             world_publish(&w, &(struct publish_item){.partition = 0, .priority = 1, .body = SLICE_LIT("urgent")});
             assert_int_equal(work_on_any(5), 0);
         }
         world_restore(&w, 64);
-        assert_int_equal(work_on_any(5), 2 + i % 3);
+        assert_int_equal(work_on_any(5), busy[i % 4]);
+    }
+}
+
+static void a_refused_claim_does_not_end_a_turn(void **state)
+{
+    (void)state;
+    limit((struct group_limits){.concurrency = 1}, 1);
+    assert_int_equal(work_on_any(2), 0);
+    world_claim(&w, "g", "c", 1, 0, 1);
+    assert_int_equal(w.code, QUEUE_OLD_GENERATION);
+    assert_int_equal(work_on_any(2), 1);
+}
+
+/* A last attempt is delivered alone, so it needs a claim that begins at its partition. */
+static void a_last_attempt_is_not_starved_by_a_trickle_elsewhere(void **state)
+{
+    (void)state;
+    world_init(&w);
+    world_open(&w, 1, &(struct topic_config){.partitions = 2, .max_deliver = 2}, 2);
+    limit((struct group_limits){.concurrency = 5}, 1);
+    world_pub(&w, 1, "fails");
+    assert_int_equal(claim_from_all(2, MESSAGES), 1);
+    world_nack(&w, "g", w.got[0].receipt, NACK_FAIL, 0);
+    for (uint32_t partition = 0; partition < 2; partition++) {
+        world_pub(&w, 0, "job");
+        assert_int_equal(work_on_any(2), partition);
     }
 }
 
@@ -207,6 +240,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(partitions_share_the_slots, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_overtaken_partition_is_offered_without_room, set_up, tear_down),
         cmocka_unit_test_teardown(partitions_with_a_backlog_take_strict_turns, tear_down),
+        cmocka_unit_test_setup_teardown(a_refused_claim_does_not_end_a_turn, set_up, tear_down),
+        cmocka_unit_test_teardown(a_last_attempt_is_not_starved_by_a_trickle_elsewhere, tear_down),
         cmocka_unit_test_setup_teardown(turns_are_recorded_only_after_the_upgrade, set_up, tear_down),
         cmocka_unit_test_setup_teardown(setting_a_rate_again_keeps_the_tokens, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_share_may_be_less_than_one_delivery_a_period, set_up, tear_down),

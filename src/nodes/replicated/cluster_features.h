@@ -143,7 +143,7 @@ enum {
     FEATURE_KEPT_IDS = 13,           /* A publisher's ID lasts for its whole window, unless its message is removed. */
     FEATURE_GATEWAY_COPIES = 13,     /* Gateways may keep copies of the strings in chosen databases. */
     FEATURE_NO_OP_FLAGS = 13,        /* A gateway that supports this version is told which units changed nothing. */
-    FEATURE_PARTITION_TURNS = 13,    /* Under QUEUE.LIMIT, a claim begins at the partition that has waited longest. */
+    FEATURE_PARTITION_TURNS = 13,    /* Under QUEUE.LIMIT, the partition that has waited longest delivers first. */
     CLUSTER_VERSION_NEWEST = 13,
     /* The lowest version at which this release serves clients and links with peers. Older data is raised to it first
      * (base_node/membership/version_floor.h). */

@@ -14,6 +14,7 @@
 #include "nodes/queue_node/machine/queue_retries.h"
 
 #include "utils/compare.h"
+#include "utils/hash.h"
 #include "utils/version_limits.h"
 
 /* From FEATURE_SHARED_GROUPS on, a claim at a topic looks at no more new messages than this, so that a million delayed
@@ -431,6 +432,7 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     if (limiter != NULL) {
         uint32_t room = limiter_admit(sm, limiter, &c);
         cl.left = room < cl.left ? room : cl.left;
+        c.rotate = (uint32_t)hash_u64(sm->index); /* The consumer's own rotation could fall into step with the rate. */
     }
     cl.visibility_ms = c.visibility_ms > 0 ? c.visibility_ms : t->config.visibility_ms;
     cl.deadline_ms = cl.visibility_ms > 0 ? add_sat(sm->time_ms, cl.visibility_ms / (MUTANT("Q5") ? 2 : 1)) : UINT64_MAX;
@@ -440,14 +442,18 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     cl.steps = has_work_queue_limits(sm, t) && c.max_bytes == 0 ? CLAIM_STEPS : UINT64_MAX;
     for (int priority = has_lanes(t) && !MUTANT("Q14") ? LIMIT_PRIORITY : 0; priority >= 0; priority--) {
         cl.priority = (uint8_t)priority;
-        c.rotate = limiter != NULL ? limiter_first_part(sm, limiter, &c, cl.priority) : c.rotate;
+        bool takes_turns = limiter != NULL && priority == 0 && sm->cluster_version >= FEATURE_PARTITION_TURNS;
+        uint64_t order[LIMIT_PARTS_PER_CLAIM];
+        if (takes_turns) {
+            limiter_order_parts(limiter, &c, order);
+        }
         for (uint32_t i = 0; i < c.n_parts && (cl.left > 0 || priority == 0); i++) { /* also when nothing is left to take: each begins, or is taken over, now */
-            uint32_t at = (uint32_t)(((uint64_t)c.rotate + i) % c.n_parts);
+            uint32_t at = (uint32_t)(takes_turns ? order[i] : ((uint64_t)c.rotate + i) % c.n_parts), before = cl.n;
             const uint8_t *part = c.parts.ptr + (size_t)at * 12;
-            if (limiter != NULL && priority == 0 && cl.left > 0) {
-                limiter_note_search(sm, limiter, le32_get(part));
-            }
             claim_part(sm, &cl, t, (struct claim_part){le32_get(part), le64_get(part + 4)}, &no);
+            if (takes_turns && cl.n > before) {
+                limiter_end_turn(sm, limiter, le32_get(part));
+            }
         }
     }
     sm->out->results[sm->out->n_results - 1].unfinished = cl.steps == 0;

@@ -7,6 +7,7 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
+#include <stdlib.h>
 #include <sys/param.h>
 
 enum {
@@ -18,8 +19,8 @@ enum {
 
 /* Both numbers come from counters that wrap, so only their distance from the counter has a meaning. */
 struct partition_turns {
-    uint32_t searched_at; /* n_searches after the latest claim that had room left for this partition */
-    uint32_t served_at;   /* n_served after the latest claim that found room and named it; not replicated */
+    uint32_t turn;      /* n_turns after the partition's latest turn */
+    uint32_t served_at; /* n_served after the latest claim that found room and named it; not replicated */
 };
 
 /* Its size counts against the memory limit, so every release must compute the same limiter_bytes(). */
@@ -34,7 +35,7 @@ struct limiter {
     struct list in_ceilings;
     uint64_t delivered_ms;         /* the log time of the latest delivery, or of its creation */
     struct partition_turns *turns; /* by partition; stored after `line` */
-    uint32_t n_searches;           /* 0 until a claim has searched a partition under FEATURE_PARTITION_TURNS */
+    uint32_t n_turns;              /* 0 until the first call of limiter_end_turn() */
     /* The remaining fields are not replicated. They only decide when a claim is proposed. */
     uint32_t n_served; /* the number of claims that have found room */
     uint64_t woken_index;
@@ -233,32 +234,29 @@ uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queu
     return room;
 }
 
-uint32_t limiter_first_part(const struct queue_sm *sm, const struct limiter *l, const struct queue_claim *c,
-                            uint8_t priority)
+/* The low half of an element is a place in the claim's list, and the high half is smaller for a longer wait. */
+static int compare_turns(const void *a, const void *b)
 {
-    if (priority > 0 || sm->cluster_version < FEATURE_PARTITION_TURNS) {
-        return (uint32_t)hash_u64(sm->index);
-    }
-    uint32_t first = 0;
-    uint32_t longest = 0;
-    struct reader r = reader_of(c->parts);
-    for (uint32_t i = 0; i < c->n_parts; i++, reader_u64(&r)) {
-        uint32_t waited = l->n_searches - turns_of(l, reader_u32(&r))->searched_at;
-        if (waited > longest) {
-            first = i;
-            longest = waited;
-        }
-    }
-    return first;
+    uint64_t x = *(const uint64_t *)a;
+    uint64_t y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
 }
 
-void limiter_note_search(struct queue_sm *sm, struct limiter *l, uint32_t partition)
+void limiter_order_parts(const struct limiter *l, const struct queue_claim *c, uint64_t *order)
 {
-    if (sm->cluster_version >= FEATURE_PARTITION_TURNS) {
-        queue_snap_touch(sm, l->owner->part);
-        l->n_searches = l->n_searches % UINT32_MAX + 1;
-        turns_of(l, partition)->searched_at = l->n_searches;
+    struct reader r = reader_of(c->parts);
+    for (uint32_t i = 0; i < c->n_parts; i++, reader_u64(&r)) {
+        uint32_t waited = l->n_turns - turns_of(l, reader_u32(&r))->turn;
+        order[i] = (uint64_t)(UINT32_MAX - waited) << 32 | i;
     }
+    qsort(order, c->n_parts, sizeof *order, compare_turns);
+}
+
+void limiter_end_turn(struct queue_sm *sm, struct limiter *l, uint32_t partition)
+{
+    queue_snap_touch(sm, l->owner->part);
+    l->n_turns = l->n_turns % UINT32_MAX + 1;
+    turns_of(l, partition)->turn = l->n_turns;
 }
 
 bool limiter_is_overdue(const struct limiter *l, const struct partition *p)
@@ -514,10 +512,10 @@ void limiter_save(const struct position *pos, struct buf *out)
         buf_put_u8(out, l->awaits_token);
         buf_put_u64(out, timer_armed(&l->due.timer) ? l->due.timer.at_ms : UINT64_MAX);
         slot_ceiling_put(out, l->ceiling);
-        if (l->n_searches > 0) {
-            buf_put_u32(out, l->n_searches);
+        if (l->n_turns > 0) {
+            buf_put_u32(out, l->n_turns);
             for (uint32_t i = 0; i < l->line_cap; i++) {
-                buf_put_u32(out, l->turns[i].searched_at);
+                buf_put_u32(out, l->turns[i].turn);
             }
         }
         record_end(out, at);
@@ -542,9 +540,9 @@ bool limiter_load(struct queue_sm *sm, struct position *pos, struct reader *r)
         wheel_set(&sm->wheel, &l->due.timer, due_ms);
     }
     set_ceiling(sm, l, slot_ceiling_get(r));
-    l->n_searches = reader_left(r) > 0 ? reader_u32(r) : 0;
-    for (uint32_t i = 0; i < l->line_cap && l->n_searches > 0; i++) {
-        l->turns[i].searched_at = reader_u32(r);
+    l->n_turns = reader_left(r) > 0 ? reader_u32(r) : 0;
+    for (uint32_t i = 0; i < l->line_cap && l->n_turns > 0; i++) {
+        l->turns[i].turn = reader_u32(r);
     }
     return reader_done(r) && l->credit_ms <= sm->time_ms;
 }

@@ -79,12 +79,11 @@ void limiter_vacate(struct queue_sm *sm, struct limiter *l, uint32_t count);
 void limiter_charge(struct queue_sm *sm, struct limiter *l, uint32_t count);
 /* Returns the room for a claim that is being applied, and updates the line of waiting consumers. */
 uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queue_claim *c);
-/* Returns the place in the claim's list of partitions, modulo its length, at which its search for this priority begins.
- * The consumer's own rotation is not used, because it could fall into step with the rate. */
-uint32_t limiter_first_part(const struct queue_sm *sm, const struct limiter *l, const struct queue_claim *c,
-                            uint8_t priority);
-/* Notes that a claim with room left searches the partition for messages without a priority. */
-void limiter_note_search(struct queue_sm *sm, struct limiter *l, uint32_t partition);
+/* Fills `order` with one element for each of the claim's partitions, beginning with the one whose last turn is the
+ * oldest. The low 32 bits of an element are the partition's place in the claim's list. */
+void limiter_order_parts(const struct limiter *l, const struct queue_claim *c, uint64_t *order);
+/* Sends a partition to the back of that order. This requires FEATURE_PARTITION_TURNS. */
+void limiter_end_turn(struct queue_sm *sm, struct limiter *l, uint32_t partition);
 
 /* These take a deadline of the kind QDUE_LIMITER. The first returns the position that owns the limiter. */
 struct position *limiter_owner(const struct queue_due *d);
