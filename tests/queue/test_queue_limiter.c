@@ -108,7 +108,7 @@ static uint32_t claim_from_all(uint32_t n_parts, uint32_t count)
     return w.n;
 }
 
-/* Claims the one message that the limit allows, acknowledges it, and returns its partition. */
+/* Makes a claim that must get exactly one message, acknowledges it, and returns its partition. */
 static uint32_t work_on_any(uint32_t n_parts)
 {
     assert_int_equal(claim_from_all(n_parts, MESSAGES), 1);
@@ -162,6 +162,43 @@ static void a_last_attempt_is_not_starved_by_a_trickle_elsewhere(void **state)
         world_pub(&w, 0, "job");
         assert_int_equal(work_on_any(2), partition);
     }
+}
+
+static void leftover_room_does_not_count_as_a_turn(void **state)
+{
+    (void)state;
+    world_init(&w);
+    world_open(&w, 1, &(struct topic_config){.partitions = 2}, 2);
+    limit((struct group_limits){.concurrency = MESSAGES}, 1);
+    for (uint32_t i = 0; i < MESSAGES; i++) {
+        world_pub(&w, 1, "backlog");
+    }
+    for (uint32_t claim = 0; claim < 4; claim++) {
+        world_pub(&w, 0, "job");
+        assert_int_equal(claim_from_all(2, 4), 4);
+        assert_int_equal(w.got[0].receipt.partition, claim % 2);
+    }
+}
+
+/* Every claim has an urgent message, so it cannot take partition 1's last attempt and ends there. */
+static void a_waiting_last_attempt_does_not_block_other_partitions(void **state)
+{
+    (void)state;
+    world_init(&w);
+    world_open(&w, 1, &(struct topic_config){.partitions = 2, .max_deliver = 2}, 2);
+    limit((struct group_limits){.concurrency = 4 * MESSAGES}, 1);
+    world_pub(&w, 1, "fails");
+    assert_int_equal(claim_from_all(2, 1), 1);
+    world_nack(&w, "g", w.got[0].receipt, NACK_FAIL, 0);
+    world_pub(&w, 0, "job");
+    assert_int_equal(work_on_any(2), 0);
+    uint32_t ordinary = 0;
+    for (uint32_t i = 0; i < MESSAGES; i++) {
+        world_pub(&w, 0, "job");
+        world_publish(&w, &(struct publish_item){.partition = 0, .priority = 1, .body = SLICE_LIT("urgent")});
+        ordinary += claim_from_all(2, MESSAGES) - 1;
+    }
+    assert_in_range(ordinary, MESSAGES / 2, MESSAGES);
 }
 
 static const struct position *limited_position(void)
@@ -242,6 +279,8 @@ int main(void)
         cmocka_unit_test_teardown(partitions_with_a_backlog_take_strict_turns, tear_down),
         cmocka_unit_test_setup_teardown(a_refused_claim_does_not_end_a_turn, set_up, tear_down),
         cmocka_unit_test_teardown(a_last_attempt_is_not_starved_by_a_trickle_elsewhere, tear_down),
+        cmocka_unit_test_teardown(leftover_room_does_not_count_as_a_turn, tear_down),
+        cmocka_unit_test_teardown(a_waiting_last_attempt_does_not_block_other_partitions, tear_down),
         cmocka_unit_test_setup_teardown(turns_are_recorded_only_after_the_upgrade, set_up, tear_down),
         cmocka_unit_test_setup_teardown(setting_a_rate_again_keeps_the_tokens, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_share_may_be_less_than_one_delivery_a_period, set_up, tear_down),

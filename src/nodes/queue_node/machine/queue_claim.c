@@ -442,7 +442,7 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     cl.steps = has_work_queue_limits(sm, t) && c.max_bytes == 0 ? CLAIM_STEPS : UINT64_MAX;
     for (int priority = has_lanes(t) && !MUTANT("Q14") ? LIMIT_PRIORITY : 0; priority >= 0; priority--) {
         cl.priority = (uint8_t)priority;
-        bool takes_turns = limiter != NULL && priority == 0 && sm->cluster_version >= FEATURE_PARTITION_TURNS;
+        bool takes_turns = limiter != NULL && priority == 0 && cl.n == 0 && sm->cluster_version >= FEATURE_PARTITION_TURNS;
         uint64_t order[LIMIT_PARTS_PER_CLAIM];
         if (takes_turns) {
             limiter_order_parts(limiter, &c, order);
@@ -451,7 +451,7 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
             uint32_t at = (uint32_t)(takes_turns ? order[i] : ((uint64_t)c.rotate + i) % c.n_parts), before = cl.n;
             const uint8_t *part = c.parts.ptr + (size_t)at * 12;
             claim_part(sm, &cl, t, (struct claim_part){le32_get(part), le64_get(part + 4)}, &no);
-            if (takes_turns && cl.n > before) {
+            if (takes_turns && before == 0 && cl.n > 0) {
                 limiter_end_turn(sm, limiter, le32_get(part));
             }
         }

@@ -36,10 +36,11 @@ struct limiter {
     uint64_t delivered_ms;         /* the log time of the latest delivery, or of its creation */
     struct partition_turns *turns; /* by partition; stored after `line` */
     uint32_t n_turns;              /* 0 until the first call of limiter_end_turn() */
+    uint32_t line_cap;             /* the number of elements of `line` and of `turns` */
     /* The remaining fields are not replicated. They only decide when a claim is proposed. */
-    uint32_t n_served; /* the number of claims that have found room */
     uint64_t woken_index;
-    uint32_t line_len, line_cap;
+    uint32_t n_served; /* the number of claims that have found room */
+    uint32_t line_len;
     uint64_t line[]; /* the claimant_id() of those that wait for room, oldest first */
 };
 
