@@ -28,6 +28,11 @@ def dead_letters(cluster, topic):
     return {row['payload']: row['reason'] for row in json.loads(output(cluster, 'queue', 'dlq', topic, '-g', 'workers', '--json'))}
 
 
+def in_flight(cluster, topic):
+    with cluster.nodes[0].client(3) as client:
+        return retry(client.cmd, 'QUEUE.LAG', topic, 'GROUP', 'workers')['in_flight']
+
+
 def has_ended(pid):
     try:
         return ') Z ' in pathlib.Path(f'/proc/{pid}/stat').read_text()
@@ -90,7 +95,8 @@ def test_concurrency_and_signals():
             wait_for('both commands', lambda: len(worker.jobs('ran')) == 2)
             os.killpg(worker.child.pid, signal.SIGINT)
             gate.touch()
-            wait_for('one to finish', lambda: 'finished' in worker.text() and any(map(has_ended, worker.jobs('ran'))))
+            # A second signal would give the message back if the worker has not yet noticed that its command has exited.
+            wait_for('one to be acknowledged', lambda: 'finished' in worker.text() and in_flight(cluster, 'jobs') == 1)
             wait_for('the worker to exit', lambda: worker.child.send_signal(signal.SIGINT) or 'interrupted' in worker.text())
             worker.child.wait(30 * SLOW)
         assert dead_letters(cluster, 'jobs') == {}
