@@ -176,7 +176,7 @@ def change_view(cluster):
     cluster.wait_ready()
 
 
-@traits(tier='full')
+@traits(tier='full', jobs=4, long_timeout=True)
 def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
     tool('prometheus')
     env = {'CACHE_SIZE': '50', 'CACHE_LEASE': '1000'}

@@ -82,8 +82,9 @@ class Prometheus:
         self.proc.wait()
 
     def ask(self, path, **words):
+        """Waits as long as the test may run, because a range query takes longer the longer the test has taken."""
         url = f'http://127.0.0.1:{self.port}/api/v1/{path}'
-        with urllib.request.urlopen(url, urllib.parse.urlencode(words).encode() if words else None, timeout=20 * SLOW) as answer:
+        with urllib.request.urlopen(url, urllib.parse.urlencode(words).encode() if words else None) as answer:
             return json.load(answer)['data']
 
     def values(self, query):
