@@ -347,6 +347,9 @@ static void test_passwords_match_their_hashes(void **state)
     /* This is the output of sha256sum for "secret". */
     slice_t sha = SLICE_LIT("2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b");
     assert_true(password_matches(SLICE_LIT("secret"), sha) && !password_matches(SLICE_LIT("Secret"), sha));
+    buf_clear(&hash);
+    password_hash(SLICE_NONE, salt, &hash);
+    assert_true(password_matches(SLICE_LIT(""), buf_slice(&hash)));
     buf_fini(&hash);
 }
 

@@ -54,10 +54,16 @@ static void put_base64(struct buf *out, const uint8_t *bytes, size_t n)
     buf_append_str(out, text);
 }
 
+/* An empty slice may have a null pointer, which libsodium's password functions do not accept. */
+static const char *characters_of(slice_t password)
+{
+    return password.len > 0 ? (const char *)password.ptr : "";
+}
+
 void password_hash(slice_t password, const uint8_t salt[PASSWORD_SALT_BYTES], struct buf *out)
 {
     uint8_t key[KEY_BYTES];
-    int rc = crypto_pwhash(key, sizeof key, (const char *)password.ptr, password.len, salt, PASSES,
+    int rc = crypto_pwhash(key, sizeof key, characters_of(password), password.len, salt, PASSES,
                            (size_t)MEMORY_KIB * 1024, crypto_pwhash_ALG_ARGON2ID13);
     syn_assert(rc == 0); /* It fails only if memory runs out. */
     buf_append_str(out, SLOW);
@@ -82,7 +88,7 @@ bool password_matches(slice_t password, slice_t hash)
     }
     char text[PASSWORD_HASH_BYTES_MAX];
     snprintf(text, sizeof text, "%.*s", (int)hash.len, (const char *)hash.ptr);
-    return crypto_pwhash_str_verify(text, password.len > 0 ? (const char *)password.ptr : "", password.len) == 0;
+    return crypto_pwhash_str_verify(text, characters_of(password), password.len) == 0;
 }
 
 void password_dummy_check(slice_t password)
