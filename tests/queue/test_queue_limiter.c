@@ -201,6 +201,59 @@ static void a_waiting_last_attempt_does_not_block_other_partitions(void **state)
     assert_in_range(ordinary, MESSAGES / 2, MESSAGES);
 }
 
+/* Returns true if a waiting claim of this consumer must let others go first. This puts the consumer in line. */
+static bool must_yield(const char *consumer, uint8_t partition)
+{
+    const uint8_t part[12] = {partition};
+    const struct queue_claim claim = {.topic = WORLD_TOPIC,
+                                      .group = SLICE_LIT("g"),
+                                      .consumer = slice_str(consumer),
+                                      .n_parts = 1,
+                                      .parts = {part, sizeof part}};
+    return queue_sm_must_yield(w.sm, &claim, 0, 0);
+}
+
+/* Publishes to partition 0 as many delayed messages as one claim examines. */
+static void publish_delayed_run(void)
+{
+    const struct publish_item delayed = {.topic = WORLD_TOPIC, .delay_ms = HOUR_MS, .trim_maxlen = UINT64_MAX};
+    const uint32_t batch = 1000;
+    for (uint32_t published = 0; published < 2 * LIMIT_CLAIM_MESSAGES; published += batch) {
+        world_begin(&w, QUEUE_OP_PUBLISH);
+        queue_put_publish(&w.op, batch);
+        for (uint32_t i = 0; i < batch; i++) {
+            queue_put_item(&w.op, &delayed);
+        }
+        world_apply(&w);
+    }
+}
+
+static void skipping_delayed_messages_does_not_end_a_consumers_turn(void **state)
+{
+    (void)state;
+    world_init(&w);
+    world_open(&w, 1, &(struct topic_config){.partitions = 2}, 2);
+    limit((struct group_limits){.concurrency = 1}, 1);
+    assert_int_equal(world_claim(&w, "g", "a", 0, 1, 1), 0);
+    publish_delayed_run();
+    for (uint32_t i = 0; i < 4; i++) {
+        world_pub(&w, i % 2, "job");
+    }
+    assert_int_equal(world_claim(&w, "g", "b", 1, 1, 1), 1);
+    must_yield("a", 0);
+    must_yield("b", 1);
+    world_ack(&w, "g", w.got[0].receipt);
+
+    assert_int_equal(world_claim(&w, "g", "a", 0, 1, 1), 0);
+    assert_false(must_yield("a", 0));
+    assert_true(must_yield("b", 1));
+
+    assert_int_equal(world_claim(&w, "g", "a", 0, 1, 1), 1);
+    world_ack(&w, "g", w.got[0].receipt);
+    assert_true(must_yield("a", 0));
+    assert_false(must_yield("b", 1));
+}
+
 static const struct position *limited_position(void)
 {
     return position_find(w.sm, topic_live(w.sm, WORLD_TOPIC)->parts[0], SLICE_LIT("g"));
@@ -281,6 +334,7 @@ int main(void)
         cmocka_unit_test_teardown(a_last_attempt_is_not_starved_by_a_trickle_elsewhere, tear_down),
         cmocka_unit_test_teardown(leftover_room_does_not_count_as_a_turn, tear_down),
         cmocka_unit_test_teardown(a_waiting_last_attempt_does_not_block_other_partitions, tear_down),
+        cmocka_unit_test_teardown(skipping_delayed_messages_does_not_end_a_consumers_turn, tear_down),
         cmocka_unit_test_setup_teardown(turns_are_recorded_only_after_the_upgrade, set_up, tear_down),
         cmocka_unit_test_setup_teardown(setting_a_rate_again_keeps_the_tokens, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_share_may_be_less_than_one_delivery_a_period, set_up, tear_down),

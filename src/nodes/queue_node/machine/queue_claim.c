@@ -429,8 +429,9 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     sm->out->results[sm->out->n_results - 1].sized = c.max_bytes > 0;
     cl.left = c.max_bytes > 0 ? c.count : capped_count(sm, c.count);
     struct limiter *limiter = limiter_find(sm, t, c.group);
+    uint32_t room = 0;
     if (limiter != NULL) {
-        uint32_t room = limiter_admit(sm, limiter, &c);
+        room = limiter_admit(sm, limiter, &c);
         cl.left = room < cl.left ? room : cl.left;
         c.rotate = (uint32_t)hash_u64(sm->index); /* The consumer's own rotation could fall into step with the rate. */
     }
@@ -457,6 +458,9 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
         }
     }
     sm->out->results[sm->out->n_results - 1].unfinished = cl.steps == 0;
+    if (room > 0 && (cl.n > 0 || cl.steps > 0)) {
+        limiter_end_wait(sm, limiter, &c);
+    }
     le32_put(cl.out->ptr + count, cl.n);
     if (cl.n == 0) {
         claim_empty(sm, reply, &no);

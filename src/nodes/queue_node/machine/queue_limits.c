@@ -220,19 +220,22 @@ static struct partition_turns *turns_of(const struct limiter *l, uint32_t partit
 
 uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queue_claim *c)
 {
-    uint64_t claimant = claimant_id(c, sm->head.req.origin);
     uint32_t room = limiter_room(sm, l);
     bool waits = sm->head.req.origin & 1; /* See request_origin.h. */
     if (room > 0) {
-        leave_line(l, place_in_line(l, claimant));
         l->n_served++;
         for (struct reader r = reader_of(c->parts); reader_left(&r) > 0; reader_u64(&r)) {
             turns_of(l, reader_u32(&r))->served_at = l->n_served;
         }
     } else if (all_nodes_propose(sm) && waits) {
-        join_line(sm, l, c, claimant);
+        join_line(sm, l, c, claimant_id(c, sm->head.req.origin));
     }
     return room;
+}
+
+void limiter_end_wait(const struct queue_sm *sm, struct limiter *l, const struct queue_claim *c)
+{
+    leave_line(l, place_in_line(l, claimant_id(c, sm->head.req.origin)));
 }
 
 /* The low half of an element is a place in the claim's list, and the high half is smaller for a longer wait. */

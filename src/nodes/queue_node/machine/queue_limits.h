@@ -77,8 +77,10 @@ void limiter_occupy(struct limiter *l);
 void limiter_vacate(struct queue_sm *sm, struct limiter *l, uint32_t count);
 /* Charges deliveries that have just started to the rate. They must have had room. */
 void limiter_charge(struct queue_sm *sm, struct limiter *l, uint32_t count);
-/* Returns the room for a claim that is being applied, and updates the line of waiting consumers. */
+/* Returns the room for a claim that is being applied. Without room, its consumer may join the waiting line. */
 uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queue_claim *c);
+/* Takes the consumer out of that line. Its claim had room, and has delivered a message or finished its search. */
+void limiter_end_wait(const struct queue_sm *sm, struct limiter *l, const struct queue_claim *c);
 /* Fills `order` with one element for each of the claim's partitions, beginning with the one whose last turn is the
  * oldest. The low 32 bits of an element are the partition's place in the claim's list. */
 void limiter_order_parts(const struct limiter *l, const struct queue_claim *c, uint64_t *order);
