@@ -3,7 +3,8 @@
  * messages name one of these properties:
  *
  * OD-wait: until a node has heard from all members that UPGRADE_WITHOUT does not name, or another node has reached the
- *   floor, it does not reach the floor. Under Raft it stores nothing either, and so neither votes nor appends.
+ *   floor, it does not reach the floor. Under Raft it stores nothing either, and so neither votes nor appends. Under
+ *   PBFT nobody waits for a node that UPGRADE_WITHOUT names, so for that node a member's report in the log counts too.
  * OD-propose: below the floor, nodes propose no operation, except for PBFT's reports and votes.
  * OD-serve: a node below the floor executes no client's command, and no replica below it is ready to serve.
  * OD-kept: every write that was acknowledged before the upgrade can be read.
@@ -47,6 +48,7 @@ struct old_data {
     uint32_t n_reads;
     /* These are sets of nodes, with one bit for each index. */
     uint64_t excused, raised, heard_by[SIM_NODES_MAX];
+    uint64_t reported; /* The members that have reported at least the floor version in PBFT's log. */
 };
 
 /* --- Starting */
@@ -166,6 +168,9 @@ static bool must_wait(const struct sim *s, const struct sim_node *n)
 {
     const struct old_data *d = s->old_data;
     uint64_t accounted_for = d->heard_by[n->index] | UINT64_C(1) << n->index | d->excused;
+    if (d->excused >> n->index & 1) {
+        accounted_for |= d->reported;
+    }
     return d->version < CLUSTER_VERSION_FLOOR && d->raised == 0 && accounted_for != (UINT64_C(1) << s->n_nodes) - 1;
 }
 
@@ -219,19 +224,43 @@ void old_data_on_step(struct sim *s, struct sim_node *n)
     }
 }
 
+struct pbft_request_head {
+    uint32_t requester; /* The node's number, which is its index plus 1. */
+    uint64_t wall_ms;
+    uint8_t service, code;
+    struct reader arguments;
+};
+
+static struct pbft_request_head read_request_head(slice_t payload)
+{
+    struct reader r = reader_of(payload);
+    struct pbft_request_head h = {.requester = reader_u32(&r)};
+    reader_take(&r, 1 + 8); /* The slot and the ticket precede the wall time, and the log time follows it. */
+    h.wall_ms = reader_u64(&r);
+    reader_u64(&r);
+    h.service = reader_u8(&r);
+    h.code = reader_u8(&r);
+    h.arguments = r;
+    return h;
+}
+
 /* Returns true if a PBFT request was made in this run by a correct node, and is neither a report nor a vote. */
 static bool is_new_request(const struct sim *s, slice_t payload)
 {
-    struct reader r = reader_of(payload);
-    uint32_t requester = reader_u32(&r);
-    reader_take(&r, 1 + 8); /* The slot and the ticket precede the wall time, and the log time follows it. */
-    uint64_t wall_ms = reader_u64(&r);
-    reader_u64(&r);
-    uint8_t service = reader_u8(&r), code = reader_u8(&r);
-    bool is_allowed = service == SERVICE_META && (code == META_VERSION_MAX || code == META_VERSION_VOTE ||
-                                                  code == META_SNAPSHOT_VOTE || code == META_SNAPSHOT_REQUEST);
-    return !is_allowed && requester != s->byzantine_node &&
-           wall_ms > WALL_BASE_S * UINT64_C(1000) + s->old_data->stopped_us / 1000;
+    struct pbft_request_head h = read_request_head(payload);
+    bool is_allowed = h.service == SERVICE_META && (h.code == META_VERSION_MAX || h.code == META_VERSION_VOTE ||
+                                                    h.code == META_SNAPSHOT_VOTE || h.code == META_SNAPSHOT_REQUEST);
+    return !is_allowed && h.requester != s->byzantine_node &&
+           h.wall_ms > WALL_BASE_S * UINT64_C(1000) + s->old_data->stopped_us / 1000;
+}
+
+static void note_report(struct sim *s, slice_t payload)
+{
+    struct pbft_request_head h = read_request_head(payload);
+    bool is_report = h.service == SERVICE_META && h.code == META_VERSION_MAX;
+    if (is_report && reader_u32(&h.arguments) >= CLUSTER_VERSION_FLOOR && h.requester - 1 < s->n_nodes) {
+        s->old_data->reported |= UINT64_C(1) << (h.requester - 1);
+    }
 }
 
 void old_data_check_entry(struct sim *s, const struct sim_node *n, uint32_t group, uint64_t index, uint64_t leader_us)
@@ -241,6 +270,9 @@ void old_data_check_entry(struct sim *s, const struct sim_node *n, uint32_t grou
     if (s->old_data == NULL || node_group_version(n->node, group) >= CLUSTER_VERSION_FLOOR || c == NULL ||
         !consensus_entry_at(c, index, &e)) {
         return;
+    }
+    if (e.type == ENTRY_REQUEST) {
+        note_report(s, e.payload);
     }
     bool is_operation = e.type == ENTRY_NORMAL || e.type == ENTRY_VERSIONED;
     if (e.type == ENTRY_REQUEST ? is_new_request(s, e.payload) : is_operation && leader_us != 0) {
