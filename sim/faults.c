@@ -326,7 +326,8 @@ void faults_event(struct sim *s, const struct sim_event *ev)
 static bool may_stay_dead(const struct sim *s, const struct sim_node *n)
 {
     bool has_former_disk = s->unwell != NULL && s->wiped_node != 0; /* Its node may not know yet that it lacks data. */
-    return (s->r->fired[FAULT_DISK_FLIP] == 0 && !has_former_disk) || s->wiped_node == n->index + 1;
+    return ((s->r->fired[FAULT_DISK_FLIP] == 0 && !has_former_disk) || s->wiped_node == n->index + 1) &&
+           !operators_old_copy_undetected(s, n);
 }
 
 /* F2. In some seeds a minority stays dead for good, and the rest must live with it. */

@@ -58,6 +58,8 @@ struct operators {
     struct sim_storage *copy; /* The disk saved by STEP_COPY. Owned. */
     uint64_t copy_blocks;     /* The number of durable log blocks in `copy`. */
     uint64_t copy_disk;       /* The ID of the copied disk. */
+    uint32_t restored_node;   /* The index, plus one, of the node that STEP_RESTORE restored last. 0 for none. */
+    uint64_t restored_disk;   /* The ID of the disk that it got. */
 };
 
 /* Allocates s->operators, and chooses the enabled acts and the initial settings from the seed. */
@@ -78,6 +80,9 @@ void operators_step(struct sim *s, struct sim_client *c);
 /* Carry out STEP_COPY and STEP_RESTORE (operators_old_copy.c). Call them repeatedly until they return true. */
 bool operators_copy(struct sim *s, struct sim_node *n);
 bool operators_restore(struct sim *s, struct sim_node *n);
+/* Returns true if a node other than `except` was restored from an old copy and may not know that yet. Such a node looks
+ * whole, but it loses its vote as soon as a peer notices. */
+bool operators_old_copy_undetected(const struct sim *s, const struct sim_node *except);
 /* Carries out STEP_LOSE_DISK (operators_lost_disk.c). Call it at short intervals until it returns true. */
 bool operators_lose_disk(struct sim *s, struct sim_node *n);
 /* Handles the reply to an operator's command: moves to the next step, or schedules a retry. */

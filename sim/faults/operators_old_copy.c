@@ -74,10 +74,23 @@ bool operators_restore(struct sim *s, struct sim_node *n)
         sim_storage_free(n->disk);
         n->disk = sim_storage_copy(w->copy);
         n->partial_at_death = true;
+        w->restored_node = n->index + 1;
+        w->restored_disk = w->copy_disk;
         agreement_check_forget(n);
     } else {
         s->r->acts[SIM_ACT_OLD_COPY]--;
     }
     start_again(s, n);
     return true;
+}
+
+bool operators_old_copy_undetected(const struct sim *s, const struct sim_node *except)
+{
+    const struct operators *w = s->operators;
+    if (w->restored_node == 0 || w->restored_node == except->index + 1) {
+        return false;
+    }
+    /* A node takes a new disk ID when it learns that it runs on an old copy. A stopped node cannot be asked. */
+    const struct sim_node *n = &s->nodes[w->restored_node - 1];
+    return !n->off && !n->dead_for_good && (!n->up || n->node->opt.node_uuid == w->restored_disk);
 }
