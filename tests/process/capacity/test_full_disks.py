@@ -4,7 +4,7 @@ import os
 
 from capacity.test_disk_sharing import start_worker
 from harness import CALM, Cluster, acquire, expect_error, retry, wait_for, wait_raised
-from support.disks import MIB, ballast_of, fill, give_small_disks, leave_free, send_all, status, wait_for_redundancy, wait_until_it_leads_nothing
+from support.disks import MIB, ballast_of, fill, fill_together, give_small_disks, leave_free, send_all, status, wait_for_redundancy, wait_until_it_leads_nothing
 from support.programs import javascript, leader_of_database_0
 from traits import traits
 
@@ -91,7 +91,7 @@ def test_bullmq_counts_and_cleans_when_all_disks_are_full():
         wait_for('the jobs', lambda: 'prepared' in program.text() or program.child.poll() is not None, 60)
         worker.cmd('AUTH', 'jobs', 'secret')
         worker.cmd('RPUSH', 'probe', 'job')
-        fill(cluster.all)
+        fill_together(cluster.all)
         expect_error('FULL', worker.cmd, 'LPOP', 'probe')
         expect_error('FULL', worker.cmd, 'EVAL', "redis.call('PEXPIRE', 'probe', 600000) return redis.call('LPOP', 'probe')", 0)
         assert worker.cmd('BLPOP', 'probe', 0.05) is None and worker.cmd('LLEN', 'probe') == 1

@@ -2,6 +2,7 @@
 import contextlib
 import os
 import shutil
+import signal
 import subprocess
 
 from harness import BINARY, SLOW, wait_for
@@ -9,6 +10,7 @@ from resp import RespError, as_map, encode
 from test_disk import small_tmpfs
 
 MIB = 1 << 20
+LEFT_ON_FULL_DISK = 3 * MIB
 
 
 def send_all(client, commands):
@@ -38,12 +40,26 @@ def leave_free(node, size):
         os.posix_fallocate(ballast.fileno(), ballast.tell(), shutil.disk_usage(node.data).free - size)
 
 
-def fill(nodes, leaving=3 * MIB):
+def fill(nodes, leaving=LEFT_ON_FULL_DISK):
     def all_are_full():
         for node in nodes:
             leave_free(node, leaving)
         return all(node.metric('synaxis_wal_space_low') == 1 for node in nodes)
     wait_for('the full disks to be noticed', all_are_full)
+
+
+def fill_together(nodes):
+    """Fills all disks before any node can react.
+
+    Under PBFT, all nodes write a snapshot once f+1 disks are full. A node that has streams or topics and still has room
+    then sets 16 MiB aside for compaction. That counts as free space, so the node might never report a full disk."""
+    with contextlib.ExitStack() as stack:
+        for node in nodes:
+            node.freeze()
+            stack.callback(node.signal, signal.SIGCONT)
+        for node in nodes:
+            leave_free(node, LEFT_ON_FULL_DISK)
+    fill(nodes)
 
 
 def wait_for_redundancy(cluster):
