@@ -169,20 +169,24 @@ def abandon(stage: Stage, function: str, conflicts: int, **options: Any) -> Held
     """Lets a write meet this many conflicts, delays its next attempt, and refuses the others until the library gives
     up. Returns the delayed attempt, or None if the library gave up before it, as it may on a stalled machine."""
     name, command = {'set': ('SET', 'SET'), 'delete': ('DELEX', 'DEL')}[function]
-    sent, held = itertools.count(), []
+    sent, held, interfering = itertools.count(), [], threading.Lock()
 
     def before_request(sending: str) -> None:
-        if sending == name and next(sent) < conflicts:
-            stage.raw.cmd('SET', stage.name, 'rival')
-        elif sending == name and not held:
-            held.append(stage.relay.hold_request(command))
-        elif sending == name and len(held) == 1:
-            held.append(outage.enter_context(stage.relay.refusing(name, 'LOADING the node is not ready')))
+        with interfering:
+            if sending != name or stage.relay.before_request is not before_request:
+                return
+            if next(sent) < conflicts:
+                stage.raw.cmd('SET', stage.name, 'rival')
+            elif not held:
+                held.append(stage.relay.hold_request(command))
+            elif len(held) == 1:
+                held.append(outage.enter_context(stage.relay.refusing(name, 'LOADING the node is not ready')))
 
     with contextlib.ExitStack() as outage:
         stage.relay.before_request = before_request
         stage.begin(function, key=stage.name, **options).status('UNKNOWN UNAVAILABLE')
-        stage.relay.before_request = lambda _: None
+        with interfering:
+            stage.relay.before_request = lambda _: None
     return held[0] if held else None
 
 
@@ -190,9 +194,12 @@ def abandoned_writes_are_void(stage: Stage, login: str = '') -> None:
     for case in ('set', 2, 'set'), ('set', 2, 'delete'), ('delete', 2, 'set'), ('set', 0, 'delete'):
         first, conflicts, second = case
         for timeout in stage.attempts('a delayed write'):
-            stage.connect(f'redis://{login}{addresses(stage.relay)}', timeout=timeout)
-            if login:  # A refusal must not make the client give up its guard.
-                stage.begin('delete', key='forbidden').status('DENIED UNAVAILABLE')
+            url = f'redis://{login}{addresses(stage.relay)}'
+            if stage.begin('connect', nodes=url, timeout=timeout).status('OK UNAVAILABLE') != 'OK':
+                continue
+            # Provoke a refusal, which must not make the client give up its guard. If it is late, try again.
+            if login and stage.begin('delete', key='forbidden').status('DENIED UNAVAILABLE UNKNOWN') != 'DENIED':
+                continue
             if late := abandon(stage, first, conflicts, **{'value': 'late'} if first == 'set' else {}):
                 break
         call_until_done(stage, second, **{'value': 'later'} if second == 'set' else {})
