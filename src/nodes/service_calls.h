@@ -294,7 +294,8 @@ void cache_measure_usage(struct node *n, struct member_usage *out);
 /* On a gateway, does the periodic work that needs no replica. */
 void services_gateway_cron(struct node *n);
 
-/* Returns true if this node has confirmed the cluster's users at least once. A gateway needs a current lease. */
+/* Returns true if this node has confirmed the cluster's users at least once, and does not wait for ACL_FILE to be
+ * loaded. A gateway needs a current lease. */
 bool access_is_confirmed(const struct node *n);
 /* Returns true if any user was ever created or changed, as far as this node knows. */
 bool access_has_users(const struct node *n);

@@ -236,18 +236,40 @@ static void request_next_table(struct node *n)
 
 /* --- Seeding a new cluster from ACL_FILE */
 
+enum { FOLLOWER_SEED_MS = 1000, TRANSIENT_RETRY_MS = 1000 };
+
+/* Returns true if the error means that the cluster was unavailable, which says nothing about the file. */
+static bool is_transient_error(slice_t error)
+{
+    enum error_word word;
+    return error.len > 0 && error_find(error, &word) && word != ERROR_ERR && word != ERROR_LIMIT;
+}
+
 static void on_seeded(struct node *n, struct acl_update *e, slice_t error)
 {
+    bool is_lasting = error.len > 0 && !is_transient_error(error);
     if (error.len > 0) {
-        node_log(n, LOG_ERROR, ABOUT(AUDIT),
-                 "ACL_FILE could not be loaded into the cluster; clients are refused until a retry succeeds: %.*s",
-                 (int)error.len - 2, (const char *)error.ptr);
+        node_log(n, is_lasting ? LOG_ERROR : LOG_WARN, ABOUT(AUDIT),
+                 "ACL_FILE could not be loaded into the cluster; clients are refused until %s: %.*s",
+                 is_lasting ? "you correct the file and restart this node" : "a retry succeeds", (int)error.len - 2,
+                 (const char *)error.ptr);
     } else if (e->change.puts.n > 0) {
         node_log(n, LOG_INFO, ABOUT(AUDIT), "initialized the cluster with %u users from ACL_FILE",
                  e->change.puts.n - e->change.records_files);
     }
-    access_node(n)->seed_retry_ms = error.len > 0 ? n->now_ms + NEXT_TABLE_MS : 0;
+    /* Even after a success, the node waits for the file if another node has loaded it and this replica lags. */
+    uint64_t delay_ms = is_lasting ? NEXT_TABLE_MS : TRANSIENT_RETRY_MS;
+    access_node(n)->seed_retry_ms = access_awaits_file(n) ? n->now_ms + delay_ms : 0;
     access_node(n)->seeding = false;
+}
+
+/* The leader of group 0 loads its file at once. It may have none while the setting is added one node at a time, so any
+ * other node loads its own after a delay. Only the first load takes effect. */
+static bool may_seed(const struct node *n)
+{
+    const struct node_group *g = &n->groups[0];
+    const struct freshness *f = &access_node(n)->freshness;
+    return (group_is_primary(g) && g->ready) || (f->confirmed && n->now_ms >= f->confirmed_ms + FOLLOWER_SEED_MS);
 }
 
 static void seed_from_file(struct node *n)
@@ -263,9 +285,6 @@ static void seed_from_file(struct node *n)
 
 /* --- Recording an ACL_FILE that the cluster does not know */
 
-enum { RECORD_RETRY_MS = 1000 };
-
-/* `is_transient` means that the cluster was unavailable, which says nothing about the file. */
 static void finish_record(struct node *n, slice_t error, bool is_transient)
 {
     struct access_node *state = access_node(n);
@@ -278,16 +297,14 @@ static void finish_record(struct node *n, slice_t error, bool is_transient)
         node_log(n, LOG_WARN, ABOUT(SETTINGS), "ACL_FILE could not be recorded, which will be retried: %.*s",
                  (int)error.len, (const char *)error.ptr);
     }
-    state->seed_retry_ms = error.len == 0 ? 0 : n->now_ms + (is_transient ? RECORD_RETRY_MS : NEXT_TABLE_MS);
+    state->seed_retry_ms = error.len == 0 ? 0 : n->now_ms + (is_transient ? TRANSIENT_RETRY_MS : NEXT_TABLE_MS);
     state->seeding = false;
 }
 
 static void on_recorded(struct node *n, struct acl_update *e, slice_t error)
 {
     (void)e;
-    enum error_word word;
-    bool is_transient = error.len > 0 && error_find(error, &word) && word != ERROR_ERR && word != ERROR_LIMIT;
-    finish_record(n, error.len > 3 ? slice_of(error.ptr + 1, error.len - 3) : error, is_transient);
+    finish_record(n, error.len > 3 ? slice_of(error.ptr + 1, error.len - 3) : error, is_transient_error(error));
 }
 
 /* Reads ACL_FILE again, because it may have been saved, or edited and loaded, since the start. */
@@ -342,7 +359,7 @@ static void check_file(struct node *n)
 
 bool access_is_confirmed(const struct node *n)
 {
-    return n->opt.is_gateway ? freshness_is_current(n) : access_node(n)->freshness.confirmed;
+    return n->opt.is_gateway ? freshness_is_current(n) : access_node(n)->freshness.confirmed && !access_awaits_file(n);
 }
 
 bool access_has_users(const struct node *n)
@@ -367,7 +384,7 @@ void access_cron(struct node *n)
         request_next_table(n);
     }
     bool due = n->opt.acl_file != NULL && !state->seeding && n->now_ms >= state->seed_retry_ms;
-    if (due && group_is_primary(g) && g->ready && access_table_of(n)->version == 0) {
+    if (due && access_awaits_file(n) && may_seed(n)) {
         seed_from_file(n);
     } else if (due) {
         check_file(n);

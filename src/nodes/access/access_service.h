@@ -7,7 +7,7 @@
 /* Puts a changed user table into effect on this node, and sends it to the peers that wait for it. */
 void access_turn(struct node *n);
 
-/* Keeps this node's copy of the user table up to date. On the leader of group 0, loads ACL_FILE into a new cluster. */
+/* Keeps this node's copy of the user table up to date. Loads ACL_FILE into a cluster that has no users. */
 void access_cron(struct node *n);
 
 /* Drops the peer's pending request for the next user table, if it has one. */

@@ -44,9 +44,14 @@ bool access_receive_table(struct node *n, slice_t table)
     return true;
 }
 
+bool access_awaits_file(const struct node *n)
+{
+    return n->opt.acl_file != NULL && access_table_of(n)->version == 0;
+}
+
 bool access_is_loaded(const struct node *n)
 {
-    return n->opt.acl_file == NULL || n->opt.requirepass[0] != '\0' || access_table_of(n)->version > 0;
+    return !access_awaits_file(n) || n->opt.requirepass[0] != '\0';
 }
 
 void access_put_own_row_name(const struct node *n, struct buf *out)

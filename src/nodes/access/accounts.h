@@ -81,6 +81,9 @@ const struct access_table *access_table_of(const struct node *n);
 /* Stores an encoded table that the leader of group 0 has sent. Returns false, and ignores it, if it is malformed or
  * older than the table that was received before. */
 bool access_receive_table(struct node *n, slice_t table);
+/* Returns true if the node has an ACL_FILE, but knows of no users yet. It then serves no data, even with REQUIREPASS,
+ * because the file may restrict the user default. */
+bool access_awaits_file(const struct node *n);
 /* Returns false while the node has no rules at all, because it waits for the cluster to load ACL_FILE. Whether the
  * rules that it has are recent is a separate question: see freshness.h. */
 bool access_is_loaded(const struct node *n);

@@ -68,7 +68,7 @@ bool freshness_has_lapsed(const struct node *n)
     if (freshness_is_current(n)) {
         return false;
     }
-    return !f->confirmed || !access_is_loaded(n) || (f->wanted && renewal_age_ms(n) >= renewal_window_ms(n));
+    return !f->confirmed || access_awaits_file(n) || (f->wanted && renewal_age_ms(n) >= renewal_window_ms(n));
 }
 
 bool freshness_is_pending(const struct node *n)
@@ -135,7 +135,7 @@ static void update_lease(struct node *n)
         want_confirmation(n);
     } else if (n->acl_version == 0 || MUTANT("ACL_LEASE")) {
         f->renew_ms = UINT64_MAX;
-        f->current_until_ms = access_is_loaded(n) ? UINT64_MAX : 0;
+        f->current_until_ms = access_awaits_file(n) ? 0 : UINT64_MAX;
     } else {
         f->current_until_ms = f->confirmed_ms + lease_ms(n);
         f->renew_ms = f->current_until_ms - renewal_window_ms(n);

@@ -10,7 +10,7 @@ from security.test_exposure import checked
 from security.test_user_commands import user
 from support.backups import rescue, restore, tool
 from support.events import Events
-from support.gateways import behind_gateways
+from support.gateways import GatewayCluster, behind_gateways
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -98,6 +98,41 @@ def check_refuses_clients(node):
 def as_root(node, *words):
     with retry(as_user, node, 'root', 'secret') as client:
         return retry(client.cmd, *words)
+
+
+@traits(pbft=True)
+def test_requirepass_does_not_let_a_new_cluster_save_over_its_acl_file():
+    needs_one_program('it serves before it has loaded the file', since=13)
+    with Cluster(1, env={'REQUIREPASS': 'shared'}, start=False) as cluster:
+        # The passwords take long to hash, so the command arrives while the file is being loaded.
+        node, paths = cluster.nodes[0], give_files(cluster, ''.join(f'user u{i} on >pw{i}\n' for i in range(8)))
+        for member in cluster.all:
+            member.start()
+        with wait_for('the login', lambda: as_user(node, 'default', 'shared')) as client:
+            assert retry(client.cmd, 'ACL', 'SAVE') == 'OK'
+        assert 'user u7 on' in paths[0].read_text()
+
+
+def test_a_gateway_serves_nobody_before_a_new_cluster_has_loaded_its_acl_file():
+    needs_one_program('it serves before it has loaded the file', since=13)
+    with GatewayCluster(1, {'REQUIREPASS': 'shared', **SECRET}, start=False) as cluster:
+        give_files(cluster, ROOT + ''.join(f'user u{i} on >pw{i}\n' for i in range(16)))
+        cluster.nodes[0].start()
+        expect_error('WRONGPASS', retry, as_user, cluster.gateway(**SECRET), 'default', 'shared')
+
+
+@traits(pbft=True)
+def test_a_follower_loads_the_first_acl_file_before_it_is_ready():
+    needs_one_program('only its leader loads the file', since=13)
+    with Cluster(3, env={'REQUIREPASS': 'shared'}) as cluster:
+        wait_raised(cluster)
+        leader = cluster.leader()
+        node, path = next(node for node in cluster.nodes if node is not leader), pathlib.Path(cluster.base, 'users.acl')
+        path.write_text(ROOT + INTERN)
+        restart(node, ACL_FILE=str(path))
+        wait_for('the node', node.ready)
+        assert as_root(node, 'ACL', 'SAVE') == 'OK' and 'user intern on' in path.read_text()
+        expect_error('WRONGPASS', retry, as_user, node, 'default', 'shared')
 
 
 @traits(pbft=True)

@@ -340,7 +340,7 @@ void admission_rules_confirmed(struct node *n)
 
 void admission_rules_lapsed(struct node *n)
 {
-    if (access_node(n)->freshness.confirmed && access_is_loaded(n)) {
+    if (access_node(n)->freshness.confirmed && !access_awaits_file(n)) {
         node_log(n, LOG_WARN, ABOUT(AUDIT), "clients are refused: %s", ADMISSION_UNCONFIRMED);
     }
     list_each_safe (it, &n->doors->all) {
